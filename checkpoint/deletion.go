@@ -117,6 +117,16 @@ func (s *Store) Deleted(ctx context.Context, tables []uint32) (d Deletions, err 
 	})
 }
 
+// DeletedFromPolled counts the rows deleted from the table of a cursor, which need not exist. Only Rows, Cleaned and
+// Lately are meaningful. It writes nothing.
+func DeletedFromPolled(ctx context.Context, conn *pgx.Conn, cursor string, table uint32) (Deletions, error) {
+	d, err := countDeletions(ctx, conn, cursor, []uint32{table}, []feature{featureWAL, featureWALFile})
+	if errors.Is(err, ErrNoStore) {
+		d.Rows, _, err = inquireOne[int64](ctx, conn, bind("countDeletedRows", args{"table": int64(table)}))
+	}
+	return d, err
+}
+
 func countDeletions(ctx context.Context, conn *pgx.Conn, slot string, tables []uint32, lacking []feature) (Deletions, error) {
 	type row struct{ Deletions }
 	q := bind("countDeletions", args{"slot": slot, "tables": tables}).without(lacking...)

@@ -112,6 +112,7 @@ const (
 	Released           = "released"            // the guard gave up the slot's WAL
 	OldPrimary         = "old_primary"         // a former primary has commits that this server lacks
 	CheckpointMissing  = "checkpoint_missing"  // walpost's tables were dropped, including the quarantine
+	RowsDeleted        = "rows_deleted"        // rows of a polled table were deleted before the relay read them
 )
 
 // Wanted is an operator's choice of the rows to backfill. The zero value selects those not known to be published.

@@ -82,6 +82,11 @@ func (g Gap) Remedy() *problem.Remedy {
 		}
 		return again.Then("Then close the gap: %q", giveUp).
 			Then("Logical messages are not stored in a table, so walpost cannot backfill them")
+	case g.Reason == RowsDeleted:
+		return problem.Do("stop deleting rows in the application, and let retention.published delete them once they are in Kafka").
+			Then("Compare Kafka with the application's data, and have the application write the missing events again; "+
+				"none is missing if these numbers belong to inserts that were rolled back or skipped").
+			Then("Then close the gap: %q", walpost.GiveUpPolled.ForGap(g.ID))
 	case g.Polled:
 		return g.polledHint()
 	case g.Problem != "":

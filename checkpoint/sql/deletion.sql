@@ -40,6 +40,11 @@ select total.rows, cleaned, lately, period as in,
        current_setting('server_version_num')::int < 150000 as delayed
   from total, cleanup, stats;
 
+-- name: countDeletedRows
+-- countDeletedRows reads PostgreSQL's count for a table and its partitions. It needs none of walpost's tables.
+with recursive tree (relid) as (select @table::bigint::oid union all select inhrelid from pg_inherits join tree on inhparent = relid)
+select coalesce(sum(pg_stat_get_tuples_deleted(relid)), 0)::bigint from tree;
+
 -- name: beginCounting
 -- beginCounting stores the period of the statistics in a checkpoint that beginCheckpoint has not written. Without it, the first
 -- count could not rule out a reset.

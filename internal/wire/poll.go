@@ -26,7 +26,7 @@ func (w *wiring) useCursor(opt *relay.Options, instance string) {
 			Config: at, Cursor: cfg.Postgres.Slot, Application: w.name, Instance: instance,
 			Table: w.outbox.Named[0], Marks: cfg.Postgres.MarkColumn, Roles: source.RolesOf(cfg),
 			Fits: w.fits, Begin: begin, Timeline: w.servers.Timeline, Changed: watcher.Changed, CheckInterval: cfg.Postgres.PollInterval,
-			Initial: cfg.Postgres.Snapshot == config.SnapshotInitial, Unmoved: w.confirmsNothing(),
+			Initial: cfg.Postgres.Snapshot == config.SnapshotInitial, Unmoved: w.confirmsNothing(), NoteGap: w.relay.NoteGap,
 			LongMessage: int(cfg.Relay.MaxEventBytes), ConfirmInterval: cfg.Postgres.ConfirmInterval, Log: w.opt.Log,
 		})
 		if err != nil {

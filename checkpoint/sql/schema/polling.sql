@@ -26,6 +26,7 @@ create table if not exists walpost.poll_cursor (
   -- `marks`, which tells it from a later row with the same number.
   window_seq        bigint[] not null default '{}',
   -- The position of each of those rows. Another row's position is its number - `window_seq` + `window_position`.
+  -- Two more elements can follow: the sequence number up to which no row is missing, and the count of deleted rows then.
   window_position   bigint[] not null default '{}',
   -- The instance that took the lease last.
   owner             text not null default '',

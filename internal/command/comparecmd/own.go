@@ -23,6 +23,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/rows"
+	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
 )
@@ -154,6 +155,9 @@ func (c *ownRelay) checkOutbox(ctx context.Context) (defs []*slot.Definition, _ 
 			return nil, initcmd.ProposeMapping(ctx, c.App, c.Config, selected.Candidates, err, walpost.CompareOwn)
 		}
 		defs = append(defs, def)
+	}
+	if err := tablecheck.CheckUnsentIndexes(ctx, c.Conn, c.Config, selected.Candidates); err != nil {
+		return nil, err
 	}
 	if _, err := slot.CheckServer(ctx, c.Conn); err != nil {
 		return nil, &problem.Error{Err: err, Fix: problem.RemedyOf(err).OrElse(withoutReplication)}

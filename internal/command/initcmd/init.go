@@ -50,6 +50,9 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	if err := refuseNeedlessSlot(ctx, a, cfg); err != nil {
 		return nil, err
 	}
+	if err := a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error { return refuseUnsentIndex(ctx, s, opt.Tables) }); err != nil {
+		return nil, err
+	}
 	var ends []func(error)
 	ended := func(err error) {
 		for _, end := range ends {
@@ -102,6 +105,7 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 			reportTopics(ctx, s, opt.Tables)
 		} else {
 			warnOfNarrowing(ctx, s)
+			warnAll(s.App, tablecheck.UnsentIndexWarnings(ctx, s.Conn, s.Config, opt.Tables))
 			noteInsertsOnly(ctx, s, result)
 			result.Older = 0 // Debezium has published them, or run takes its snapshot
 		}
@@ -109,6 +113,14 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 		return nil
 	})
 	return result, nil
+}
+
+// refuseUnsentIndex is tablecheck.CheckUnsentIndexes, except for a connector, which only gets a warning.
+func refuseUnsentIndex(ctx context.Context, s *command.Session, tables []slot.Table) error {
+	if s.Connector != nil || pg.CheckSchemaOwners(ctx, s.Conn.PgConn()) != nil { // the set-up refuses the tables of another role
+		return nil
+	}
+	return tablecheck.CheckUnsentIndexes(ctx, s.Conn, s.Config, tables)
 }
 
 // awaitsFirstDecision reports whether older rows are undecided and no relay has started. It is false if the checkpoint

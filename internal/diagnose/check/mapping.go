@@ -38,6 +38,9 @@ func (c ownChecks) checkColumns(ctx context.Context) (result diagnosis.CheckOutc
 	if err == nil {
 		err = tablecheck.CheckSnapshotConditions(ctx, c.conn, c.cfg, c.tables)
 	}
+	if err == nil {
+		err = tablecheck.CheckUnsentIndexes(ctx, c.conn, c.cfg, c.tables)
+	}
 	if result = outcome(err); err == nil {
 		result.Warn(tablecheck.Warnings(ctx, c.conn, c.cfg, c.tables)...)
 	}
@@ -61,6 +64,7 @@ func (c *connectorChecks) checkColumns(ctx context.Context) diagnosis.CheckOutco
 	result := outcome(setup.CheckTables(ctx, c.conn, setup.Desired{Tables: started.Adopted(), CheckTable: started.CheckTable}))
 	result.Warn(tablecheck.KeyWarnings(ctx, c.conn, started.Adopted(), c.options.Spec.Router.FieldEventKey)...)
 	result.Warn(tablecheck.IDWarnings(ctx, c.conn, started)...)
+	result.Warn(tablecheck.UnsentIndexWarnings(ctx, c.conn, c.cfg, started.Adopted())...)
 	if warning := c.options.Spec.UnstableKeys(); warning != nil {
 		result.Warnings = append(result.Warnings, warning)
 	}

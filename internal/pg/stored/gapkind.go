@@ -29,6 +29,7 @@ var gapKinds = map[string]GapKind{
 	"table_unknown":       {Automatic: true},
 	"publication_changed": {Automatic: true, SlotIntact: true},
 	"slot_moved":          {}, // an operator may have skipped the events on purpose
+	"rows_deleted":        {},
 	"another_cluster":     {FromDump: true},
 	"another_kafka":       {WasPublished: true},
 	"kafka_lost":          {WasPublished: true},

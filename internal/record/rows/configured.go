@@ -93,6 +93,22 @@ func CheckDefinition(def *slot.Definition, fits func(*decoder.Relation) error, p
 	return err
 }
 
+// CheckOptional refuses a table with an unpublished generated column that its mapping does not require, but would send.
+func CheckOptional(cfg *config.Config, def *slot.Definition, publication string) error {
+	if len(def.Generated) == 0 {
+		return nil
+	}
+	plan := PlanOf(cfg, def)
+	for i, column := range def.Generated {
+		if plan != nil && plan.Uses(len(def.Columns)+i) {
+			refusal := mapping.Generated(def.Table, column.Name, publication)
+			refusal.HintText += fmt.Sprintf("; or, to publish events without it, add ignore: [%s] to the table in postgres.tables", config.YAMLText(column.Name))
+			return refusal
+		}
+	}
+	return nil
+}
+
 // PlanOf compiles a configured table, including its generated columns. It returns nil on failure, which other
 // checks explain.
 func PlanOf(cfg *config.Config, def *slot.Definition) *event.Plan {

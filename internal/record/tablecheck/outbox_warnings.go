@@ -18,10 +18,6 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 	warn := func(text, hint string) {
 		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, HintText: hint})
 	}
-	if columns, err := Unpublished(ctx, conn, cfg, tables); err == nil && len(columns) > 0 {
-		warn("PostgreSQL does not publish generated columns: events lack the values of "+strings.Join(columns, ", "),
-			"make it an ordinary column that the application or a BEFORE INSERT trigger fills")
-	}
 	warned := make(map[string]bool)
 	hasOldRelay := false
 	for _, table := range tables {
@@ -33,7 +29,7 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 		}
 		older := olderRowsWarnings(ctx, conn, cfg, def)
 		hasOldRelay = hasOldRelay || len(older) > 0
-		list = slices.Concat(list, MappingWarnings(ctx, conn, cfg, def), older)
+		list = slices.Concat(list, MappingWarnings(ctx, conn, cfg, def), older, deletionWarnings(ctx, conn, cfg, def))
 		list = append(list[:first], OncePerEntry(warned, t, list[first:])...)
 	}
 	if hasOldRelay {
@@ -46,7 +42,7 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 	if updated := UpdateWarning(ctx, conn, counts); updated != nil {
 		list = append(list, updated)
 	}
-	return list
+	return append(list, UnsentIndexWarnings(ctx, conn, cfg, tables)...)
 }
 
 // OncePerEntry removes the warnings about a table that were given for another table of the same pattern, and adds the rest

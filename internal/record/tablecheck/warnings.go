@@ -201,28 +201,3 @@ func Notes(cfg *config.Config, def *slot.Definition) []*slot.Error {
 	}
 	return append(mapping.Notes(entry, def, plan, cfg.Postgres.MarkColumn), headerNotes(cfg, entry, plan)...)
 }
-
-// Unpublished returns the generated columns that events would use if PostgreSQL published them. It can from
-// version 18 on, if the publication asks for it.
-func Unpublished(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (columns []string, err error) {
-	defs, err := slot.FindTables(ctx, conn, tables)
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range tables {
-		def := defs[t]
-		if def == nil {
-			continue
-		}
-		plan := rows.PlanOf(cfg, def)
-		if plan == nil {
-			continue // the log has said why
-		}
-		for i, c := range def.Generated {
-			if plan.Uses(len(def.Columns) + i) {
-				columns = append(columns, c.Name+" of "+t.String())
-			}
-		}
-	}
-	return columns, nil
-}

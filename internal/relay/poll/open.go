@@ -34,6 +34,8 @@ type Options struct {
 	// Changed receives the result of a check for attached partitions that differs from the last. If it is nil, there are no such checks.
 	Changed       func(slot.PublicationChange)
 	CheckInterval time.Duration
+	// NoteGap receives the gap of rows that were deleted before they were read. If it is nil, that is not checked.
+	NoteGap func(checkpoint.Gap)
 	// Timeline is that of the server; may be nil.
 	Timeline func() int32
 	// Initial takes also the rows that were there before the cursor, if no relay has polled yet.
@@ -161,9 +163,12 @@ func (s *Stream) resume(ctx context.Context, conn *pgx.Conn, t *scan.Table) erro
 		s.published.KeepAttachments(mark)
 		s.attached = &attachedCheck{conn: conn, last: s.published}
 	}
-	s.startEnd, err = s.reader.Resume(ctx, scan.Session{
+	session := scan.Session{
 		Scanner: s.scanner, Cursor: s.cursor, Start: s.chooseStart, Confirmed: s.confirmed.Load, AwaitConfirmation: s.awaitConfirmation,
-	})
+		Log: s.opt.Log,
+	}
+	s.watchDeletions(&session)
+	s.startEnd, err = s.reader.Resume(ctx, session)
 	return err
 }
 

@@ -35,6 +35,8 @@ type Cursor struct {
 	Row
 	Server string // the result of pg.ServerSQL at the claim
 	Epoch  int64
+	// Tally is stored with the next write. It is nil until a reader has counted, and may be set without the lock.
+	Tally atomic.Pointer[Tally]
 
 	mu       sync.Mutex
 	closed   bool
@@ -129,7 +131,7 @@ func (c *Cursor) Write(ctx context.Context, release bool) error {
 		leaseUntil = "'-infinity'"
 	}
 	sent := time.Now()
-	if err := c.exec(ctx, c.updateSQL(leaseUntil, c.ownedSQL())); err != nil {
+	if err := c.exec(ctx, c.updateSQL(c.Tally.Load(), leaseUntil, c.ownedSQL())); err != nil {
 		return err
 	}
 	if c.inTransaction() {

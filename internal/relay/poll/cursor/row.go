@@ -29,6 +29,12 @@ type Window struct {
 // Entry identifies a row that is handed over and not yet marked. A digest of zero matches no row.
 type Entry struct{ Number, Digest int64 }
 
+// Tally lets a later session notice rows that were deleted unread.
+type Tally struct {
+	Number  int64 // the sequence numbers up to this one are accounted for
+	Deleted int64 // the count of rows that others had deleted by then
+}
+
 // Edge is a snapshot and the server's time when it was taken.
 type Edge struct {
 	Snapshot Snapshot
@@ -89,18 +95,25 @@ const saveSQL = `update walpost.poll_cursor set lease_until = %s, done_snapshot 
  window_end = %s, window_at = %s, window_seq = %s, window_position = %s, marks = %s where %s`
 
 // updateSQL returns the statement that stores the row. Entries reuse two columns of the windows: window_seq for
-// their digests, and window_at for the time since which the first entry has been the first.
-func (r *Row) updateSQL(leaseUntil, condition string) string {
+// their digests, and window_at for the time since which the first entry has been the first. A tally follows the
+// windows' positions, where a release that does not maintain it ignores and removes it.
+func (r *Row) updateSQL(tally *Tally, leaseUntil, condition string) string {
 	ends := array(r.Windows, func(w Window) string { return `"` + string(w.End.Snapshot) + `"` })
 	times := array(r.Windows, func(w Window) string { return `"` + timestamp(w.End.At) + `"` })
 	keys := array(r.Windows, func(w Window) string { return decimal(w.Start.Key) })
-	positions := array(r.Windows, func(w Window) string { return decimal(w.Start.Position) })
+	var positions []int64
+	for _, w := range r.Windows {
+		positions = append(positions, w.Start.Position)
+	}
+	if tally != nil {
+		positions = append(positions, tally.Number, tally.Deleted)
+	}
 	if len(r.Entries) > 0 {
 		keys = Digests(r.Entries)
 		times = fmt.Sprintf("case when window_at = '{}' or position < %d then array[now()] else window_at end", r.Position)
 	}
 	return fmt.Sprintf(saveSQL, leaseUntil, r.Done.Snapshot.SQL(), pg.QuoteLiteral(timestamp(r.Done.At)), r.Position,
-		ends, times, keys, positions, Numbers(r.Entries), condition)
+		ends, times, keys, array(positions, decimal), Numbers(r.Entries), condition)
 }
 
 // load reads the result of claimSQL or peekSQL.
@@ -114,6 +127,9 @@ func (c *Cursor) load(result pgx.Row) error {
 	}
 	for i, end := range ends {
 		c.Windows = append(c.Windows, Window{Edge{end, times[i]}, position.Map{Key: keys[i], Position: positions[i]}})
+	}
+	if rest := positions[len(ends):]; len(rest) >= 2 {
+		c.Tally.Store(&Tally{Number: rest[0], Deleted: rest[1]})
 	}
 	for i, number := range numbers {
 		c.Entries = append(c.Entries, Entry{Number: number})

@@ -153,6 +153,19 @@ func (s *Scanner) Count(ctx context.Context, sql string, args Args) (n int64, er
 	return n, describe(err)
 }
 
+// Inspect calls f in a transaction on the scanner's connection, in which a wait for a lock soon fails. The last result
+// must have no more rows.
+func (s *Scanner) Inspect(ctx context.Context, f func(*pgx.Conn) error) error {
+	return s.withTimeout(func() error {
+		return WithoutTimeouts(ctx, s.conn, func() error {
+			if err := pg.Set(ctx, s.conn, "lock_timeout", "100ms"); err != nil {
+				return pg.Describe(err)
+			}
+			return f(s.conn)
+		})
+	})
+}
+
 // run sends a query, and checks that the answer comes from the session's server and table.
 func (s *Scanner) run(q Query, values string, statementTimeout time.Duration, read func() error) error {
 	sql := s.table.SQL(headerSQL+q.SQL, q.Args, s.header,

@@ -48,6 +48,30 @@ func FindSequence(ctx context.Context, conn *pgx.Conn, def *slot.Definition, col
 	return q, nil
 }
 
+// LastValue returns the last number that the sequence gave, or otherwise if it has given none or cannot be read.
+func (q *Sequence) LastValue(ctx context.Context, conn *pgx.Conn, otherwise int64) (last int64, err error) {
+	if !q.readable {
+		return otherwise, nil
+	}
+	err = pg.InquireRow(ctx, conn, `select coalesce(pg_sequence_last_value($1::bigint::oid), $2::bigint)`, q.oid, otherwise).Scan(&last)
+	return last, describe(err)
+}
+
+// Prepared stands for a prepared transaction in a result of Writers, because it has lost its virtual id.
+const Prepared = "prepared"
+
+// writersSQL relies on the lock that nextval keeps until the end of its transaction.
+const writersSQL = `
+select array(select case when pid is null then '` + Prepared + `' else virtualtransaction end from pg_locks
+              where relation = $1::bigint::oid and pid is distinct from pg_backend_pid()
+                and database = (select oid from pg_database where datname = current_database()))`
+
+// Writers identifies the open transactions that may have drawn a number.
+func (q *Sequence) Writers(ctx context.Context, conn *pgx.Conn) (writers []string, err error) {
+	err = conn.QueryRow(ctx, writersSQL, q.oid).Scan(&writers)
+	return writers, describe(err)
+}
+
 // Pending is a reader's SQL for the rows that a cursor has not passed.
 type Pending struct {
 	From        string // a FROM item w with the unpublished rows of the cursor's share

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/relay/poll/cursor"
 )
@@ -27,6 +29,17 @@ type Session struct {
 	Confirmed func() int64
 	// AwaitConfirmation reports whether a confirmation arrives within MaxPause.
 	AwaitConfirmation func() bool
+	// OnDeleted receives the losses that a check at each DeletionInterval finds. If it is nil, there are no such checks.
+	OnDeleted        func(Loss)
+	DeletionInterval time.Duration
+	Log              *zap.Logger
+}
+
+// Loss is a range of sequence numbers, some of whose rows seem to have been deleted before they were read.
+type Loss struct {
+	First, Last int64
+	Missing     int64 // the numbers without a row
+	Position    int64 // of the reader when it noticed
 }
 
 // Row is one event. The scanner fills the first group of fields, and the reader the second.

@@ -29,6 +29,8 @@ type Reader struct {
 	table *scan.Table
 	pace  scan.Pace
 
+	deletions deletionWatch
+
 	current  window
 	queued   []window // the unread ones of those that the session started with
 	open     int      // windows in the cursor, when they were last counted
@@ -54,7 +56,7 @@ func New(t *scan.Table, txColumn int16) *Reader {
 }
 
 // Resume queues the stored windows from the session's start on, and a new one for the rows committed since.
-func (r *Reader) Resume(_ context.Context, session scan.Session) (end int64, err error) {
+func (r *Reader) Resume(ctx context.Context, session scan.Session) (end int64, err error) {
 	r.Session = session
 	r.startEnd = r.Cursor.Position
 	r.current.End = r.Cursor.Done
@@ -72,10 +74,14 @@ func (r *Reader) Resume(_ context.Context, session scan.Session) (end int64, err
 	for len(r.queued) > 1 && r.next >= r.queued[1].Start.Position {
 		r.queued = r.queued[1:]
 	}
+	var published int64
 	if len(r.queued) > 0 {
 		r.queued[0].Start = r.queued[0].Start.From(r.next)
 		r.needsGap = true
+		published = r.queued[0].Start.Key - 1
 	}
+	r.deletions.resume(r.Cursor.Tally.Load(), published)
+	r.watchDeletions(ctx) // before a new window begins after the missing numbers
 	err = r.enqueuePresent()
 	r.open = len(r.Cursor.Windows)
 	return r.startEnd, err
@@ -147,6 +153,9 @@ func (r *Reader) Next(ctx context.Context) (scan.Page, error) {
 			return scan.Page{}, err
 		}
 		return r.page(), r.checkTransactions()
+	}
+	r.watchDeletions(ctx)
+	switch {
 	case r.Scanner.Full() && w.span == nil:
 		return scan.Page{}, r.findSpans(w)
 	case r.Scanner.Full():
@@ -179,6 +188,7 @@ func (r *Reader) search(ctx context.Context) (scan.Page, error) {
 	}
 	if len(r.Scanner.Rows) == 0 {
 		r.pace.SlowDown()
+		r.deletions.caughtUp = true
 		r.next = max(r.next, r.startEnd)
 		return scan.Page{Idle: true, End: r.next, CaughtUp: true}, r.Cursor.Locked(func() error { return r.closeWindows(ctx) })
 	}
@@ -207,6 +217,7 @@ func (r *Reader) page() scan.Page {
 		row.Position = w.Start.At(row.Number)
 		row.XID = uint32(row.Identity)
 		row.Time = w.commitTime(row.Written)
+		r.deletions.noteRead(row.Number)
 		w.nextNumber = row.Number + 1
 		r.next = row.Position + 1
 	}

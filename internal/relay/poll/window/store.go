@@ -33,11 +33,13 @@ func (r *Reader) openWindow(ctx context.Context) error {
 func (r *Reader) closeWindows(ctx context.Context) error {
 	c := r.Cursor
 	now := r.Scanner.Before
-	upToDate := len(c.Windows) == 0 && now.At.Sub(c.Done.At) < maxSnapshotAge
+	tally := r.deletions.tally()
+	upToDate := len(c.Windows) == 0 && now.At.Sub(c.Done.At) < maxSnapshotAge && (tally == nil || *tally == *c.Tally.Load())
 	if c.Unmoved || r.Confirmed() < r.next || upToDate {
 		return nil
 	}
 	c.Row = cursor.Row{Position: r.next, Done: now}
+	c.Tally.Store(tally)
 	r.current.End = now
 	r.open = 0
 	return r.Save(ctx, false)

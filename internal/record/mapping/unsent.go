@@ -1,0 +1,59 @@
+package mapping
+
+import (
+	"context"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot"
+)
+
+// partialIndexesSQL lists the partial unique indexes of a table and its partitions, with the columns of their
+// predicates. It locks no table.
+const partialIndexesSQL = `
+with recursive tree (relid) as (select $1::bigint::oid union all select inhrelid from tree join pg_inherits on inhparent = relid)
+select format('%s.%I', c.relnamespace::regnamespace, c.relname), indpred::text like '{NULLTEST %:nulltesttype 1 %',
+       array(select attname::text from pg_attribute where attrelid = indrelid and indpred::text like '%:varattno ' || attnum || ' %')
+  from tree join pg_index on indrelid = relid join pg_class c on c.oid = indexrelid
+ where indisunique and indpred is not null and not c.relispartition
+ order by 1`
+
+// UnsentIndex is a unique index whose predicate uses a column with a relay's state. It admits one unsent row for each
+// key, and depends on the relay to free the key.
+type UnsentIndex struct {
+	Name   string // quoted, with its schema
+	Column string
+}
+
+// UnsentIndexes returns those of a table. marks is the column in which a polling relay marks rows, and so frees their keys.
+func UnsentIndexes(ctx context.Context, conn *pgx.Conn, def *slot.Definition, marks string) (list []UnsentIndex, err error) {
+	type partialIndex struct {
+		Name      string
+		IsNotNull bool // the predicate is one IS NOT NULL, which a row without a state does not meet
+		Columns   []string
+	}
+	rows, _ := conn.Query(ctx, partialIndexesSQL, int64(def.OID)) // CollectRows returns the error
+	indexes, err := pgx.CollectRows(rows, pgx.RowToStructByPos[partialIndex])
+	if err != nil {
+		return nil, pg.Describe(err)
+	}
+	indexes = slices.DeleteFunc(indexes, func(index partialIndex) bool { return index.IsNotNull || slices.Contains(index.Columns, marks) })
+	if len(indexes) == 0 {
+		return nil, nil
+	}
+	columns, err := constraints(ctx, conn, def)
+	for _, index := range indexes {
+		if at := slices.IndexFunc(columns, func(c Column) bool { return slices.Contains(index.Columns, c.Name) && c.holdsDeliveryState() }); at >= 0 {
+			list = append(list, UnsentIndex{Name: index.Name, Column: columns[at].Name})
+		}
+	}
+	return list, err
+}
+
+// holdsDeliveryState is holdsState without the status of an aggregate, such as order_status.
+func (c *Column) holdsDeliveryState() bool {
+	name := normalize(c.Name)
+	return c.holdsState() && (!statusName.MatchString(name) || deliveryStatusName.MatchString(name))
+}

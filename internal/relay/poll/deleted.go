@@ -1,0 +1,30 @@
+package poll
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/poll/scan"
+)
+
+// maxDeletionInterval limits the time between two checks for deleted rows. A purge and a rollback look like a loss if
+// no check lies between them.
+const maxDeletionInterval = 5 * time.Second
+
+// watchDeletions makes a session report rows that were deleted unread, if the options ask for that.
+func (s *Stream) watchDeletions(session *scan.Session) {
+	if s.opt.NoteGap == nil || s.opt.Unmoved {
+		return
+	}
+	session.DeletionInterval = min(s.opt.CheckInterval, maxDeletionInterval)
+	session.OnDeleted = func(loss scan.Loss) {
+		s.opt.NoteGap(checkpoint.Gap{ // without a From, further losses extend the open gap
+			Reason: checkpoint.RowsDeleted, To: pglogrepl.LSN(loss.Position),
+			Detail: fmt.Sprintf("rows of %s seem to have been deleted before the relay read them: most recently, it found no row for %d of the sequence numbers %d to %d",
+				s.opt.Table, loss.Missing, loss.First, loss.Last),
+		})
+	}
+}

@@ -1,0 +1,175 @@
+package window
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"go.uber.org/zap"
+
+	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/poll/cursor"
+	"github.com/walpost/walpost/internal/relay/poll/scan"
+)
+
+const (
+	// publishedLeftSQL reports whether the table has a row that the reader has passed.
+	publishedLeftSQL = `select coalesce(min({number}) <= {high}, false) from {table}`
+	unreadSQL        = `select count(*) from {table} where {number} > {base} and {number} <= {last}
+   and ({number} > {high} or not pg_visible_in_snapshot(tx, {read}))`
+)
+
+// deletionWatch notices rows that were deleted before the reader saw them. It takes three signs between two checks:
+// the sequence gave numbers that no row has or can still get, PostgreSQL counted deletions by others than walpost, and
+// no published row is left. A rollback explains the first, and a purge by age the second while older rows remain.
+type deletionWatch struct {
+	checkedAt time.Time
+	known     bool  // base and deleted are set
+	base      int64 // the numbers up to this one are accounted for
+	high      int64 // the highest number that was read, or base
+	seen      int64 // the rows above base that were read
+	deleted   int64 // the count of deleted rows that belongs to base
+	caughtUp  bool  // the last query found no new row
+
+	suspect *suspect
+	// The server counts a deletion late. So the numbers up to lateUpTo, which an empty table lacks, stay
+	// unaccounted for until lateUntil, or until a row is read.
+	lateUpTo  int64
+	lateUntil time.Time
+}
+
+// suspect is a range of numbers with all signs of a loss, while open transactions may still have its rows.
+type suspect struct {
+	last    int64
+	writers []string
+}
+
+// resume continues from a stored tally, which may be nil. The numbers up to published were passed since it was stored.
+func (d *deletionWatch) resume(tally *cursor.Tally, published int64) {
+	if tally != nil {
+		d.known = true
+		d.deleted = tally.Deleted
+		d.accountFor(max(tally.Number, published))
+	}
+}
+
+// tally returns what the cursor stores once every row that was read is published, or nil.
+func (d *deletionWatch) tally() *cursor.Tally {
+	switch {
+	case !d.known:
+		return nil
+	case d.suspect != nil:
+		return &cursor.Tally{Number: d.base, Deleted: d.deleted}
+	}
+	return &cursor.Tally{Number: d.high, Deleted: d.deleted}
+}
+
+// accountFor excludes the numbers up to last from later checks.
+func (d *deletionWatch) accountFor(last int64) {
+	d.base = last
+	d.high = last
+	d.seen = 0
+	d.suspect = nil
+	d.lateUntil = time.Time{}
+}
+
+// noteRead counts a row that the reader hands over.
+func (d *deletionWatch) noteRead(number int64) {
+	if !d.lateUntil.IsZero() {
+		d.accountFor(d.lateUpTo)
+	}
+	if number > d.base && (d.suspect == nil || number <= d.suspect.last) {
+		d.seen++
+	}
+	d.high = max(d.high, number)
+}
+
+// watchDeletions runs the check if it is due. A failure never stops the stream, unless it has broken the connection.
+func (r *Reader) watchDeletions(ctx context.Context) {
+	d := &r.deletions
+	if r.OnDeleted != nil && time.Since(d.checkedAt) >= r.DeletionInterval {
+		if err := r.Scanner.Inspect(ctx, func(conn *pgx.Conn) error { return r.checkDeletions(ctx, conn) }); err != nil {
+			r.Log.Debug("cannot check for deleted rows", zap.Error(err))
+		}
+		d.checkedAt = time.Now()
+	}
+	d.caughtUp = false
+}
+
+// checkDeletions looks for the three signs, and accounts for the numbers that show none.
+func (r *Reader) checkDeletions(ctx context.Context, conn *pgx.Conn) error {
+	d := &r.deletions
+	last, err := r.table.Sequence.LastValue(ctx, conn, d.high)
+	if err != nil {
+		return err
+	}
+	count, err := checkpoint.DeletedFromPolled(ctx, conn, r.Cursor.Name, r.table.OID)
+	if err != nil {
+		return err
+	}
+	if count.Lately { // cleanup's ledger is ahead of the server's count
+		count.Rows = max(count.Rows, d.deleted)
+	}
+	if !d.known {
+		d.resume(&cursor.Tally{Number: last, Deleted: count.Rows}, last)
+		r.Cursor.Tally.Store(d.tally())
+		return nil
+	}
+	emptied := false
+	if d.suspect == nil && last-d.base > d.seen {
+		var left bool
+		if err := conn.QueryRow(ctx, r.table.SQL(publishedLeftSQL, scan.Args{"high": d.high})).Scan(&left); err != nil {
+			return pg.Describe(err)
+		}
+		emptied = !left
+	}
+	rose := count.Rows > d.deleted || count.Rows < d.deleted && count.Rows > 0 // a reset of the statistics lowers the count
+	switch {
+	case d.suspect != nil || emptied && rose:
+		if settled, err := r.judgeSuspect(ctx, conn, last); !settled {
+			return err
+		}
+	case !d.caughtUp:
+		d.accountFor(d.high)
+	case !emptied:
+		d.accountFor(last)
+	case d.lateUntil.IsZero():
+		d.accountFor(d.high)
+		d.lateUpTo = last
+		d.lateUntil = time.Now().Add(checkpoint.CountedWithin)
+	case time.Now().After(d.lateUntil):
+		d.accountFor(d.lateUpTo)
+	}
+	d.deleted = count.Rows
+	return nil
+}
+
+// judgeSuspect reports the numbers up to last that have no row. It waits for the transactions that had drawn a number
+// when the suspicion arose, and reports whether they have ended.
+func (r *Reader) judgeSuspect(ctx context.Context, conn *pgx.Conn, last int64) (settled bool, err error) {
+	d := &r.deletions
+	writers, err := r.table.Sequence.Writers(ctx, conn)
+	if err != nil {
+		return false, err
+	}
+	if d.suspect == nil {
+		d.suspect = &suspect{last: last, writers: writers}
+		d.lateUntil = time.Time{}
+	}
+	mayHaveRows := func(writer string) bool { return writer == scan.Prepared || slices.Contains(d.suspect.writers, writer) }
+	if slices.ContainsFunc(writers, mayHaveRows) {
+		return false, nil
+	}
+	var unread int64
+	args := scan.Args{"base": d.base, "high": d.high, "last": d.suspect.last, "read": r.current.End.Snapshot.SQL()}
+	if err := conn.QueryRow(ctx, r.table.SQL(unreadSQL, args)).Scan(&unread); err != nil {
+		return false, pg.Describe(err)
+	}
+	if missing := d.suspect.last - d.base - d.seen - unread; missing > 0 {
+		r.OnDeleted(scan.Loss{First: d.base + 1, Last: d.suspect.last, Missing: missing, Position: r.next})
+	}
+	d.accountFor(max(d.high, d.suspect.last))
+	return true, nil
+}
