@@ -22,7 +22,7 @@ import (
 )
 
 // TestPartitioners fills topics with real clients. check names each client's partitioner, a relay with another
-// partitioner warns, and a relay with the same one keeps every key in its partition.
+// partitioner warns, a relay without the setting waits, and a relay with the same one keeps every key in its partition.
 func TestPartitioners(t *testing.T) {
 	tier.Long(t, tier.Kafka)
 	t.Parallel()
@@ -68,7 +68,7 @@ func TestPartitioners(t *testing.T) {
 	} {
 		t.Run(c.partitioner, func(t *testing.T) {
 			o := newOutbox(t, kafkaMajor)
-			for _, name := range []string{o.topic("order"), o.topic("moved")} {
+			for _, name := range []string{o.topic("order"), o.topic("moved"), o.topic("undecided")} {
 				testkit.CreateTopic(t, o.brokers, name, 6)
 				c.fill(o, name)
 			}
@@ -91,17 +91,31 @@ func TestPartitioners(t *testing.T) {
 			o.verify(0, "--shared", "--kafka-partitioner", c.partitioner)
 			o.must("replay", "--kafka-partitioner", c.partitioner, "--from", "1h", "--rate", "0")
 			o.awaitCount("order", 3*keys)
-			placed := map[string]bool{}
-			for _, rec := range o.read("order") {
-				placed[fmt.Sprintf("%s/%d", rec.Key, rec.Partition)] = true
-			}
-			if len(placed) != keys {
-				t.Errorf("%d pairs of key and partition, want %d", len(placed), keys)
+			if n := countPlacements(o, "order"); n != keys {
+				t.Errorf("%d pairs of key and partition, want %d", n, keys)
 			}
 			if s, ok := r.status(); !ok || slices.Contains(s.Codes(), health.OtherPartitioner) {
 				t.Errorf("the relay with the right partitioner reports %v", s.Codes())
 			}
 			r.stop()
+
+			if c.partitioner != "murmur2" {
+				r = o.start("--quarantine-topic-missing-after", "2s")
+				r.awaitReady()
+				o.insertMany("undecided", 2*keys, keys, keys)
+				o.awaitConfirmed()
+				stdout, _, code := o.run("status", "-o", "json", "--admin-listen", r.Admin())
+				if n := len(o.read("undecided")); n != keys || code == 0 || !strings.Contains(stdout, string(health.PartitionerUndecided)) {
+					t.Errorf("without the setting, the topic has %d records, and status exits with %d: %s", n, code, stdout)
+				}
+				r.stop()
+				r = o.start("--kafka-partitioner", c.partitioner)
+				o.awaitCount("undecided", 2*keys)
+				if n := countPlacements(o, "undecided"); n != keys {
+					t.Errorf("after the quarantine, %d pairs of key and partition, want %d", n, keys)
+				}
+				r.stop()
+			}
 
 			r = o.start("--kafka-partitioner", c.wrong)
 			r.awaitReady()
@@ -113,4 +127,13 @@ func TestPartitioners(t *testing.T) {
 			})
 		})
 	}
+}
+
+// countPlacements counts the distinct pairs of key and partition in a topic.
+func countPlacements(o *outbox, aggregateType string) int {
+	placed := map[string]bool{}
+	for _, rec := range o.read(aggregateType) {
+		placed[fmt.Sprintf("%s/%d", rec.Key, rec.Partition)] = true
+	}
+	return len(placed)
 }
