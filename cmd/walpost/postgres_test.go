@@ -226,17 +226,16 @@ func TestInitAndStatus(t *testing.T) {
 			name: "a generated column", args: []string{"init", "--table=public.computed", "--publication=computed", "--slot=computed"},
 			sql: `create table computed (event_id uuid primary key, aggregate_type text, aggregate_id text not null, event_type text, payload jsonb,
 				tenant_id text generated always as (payload ->> 'tenant') stored, length int generated always as (length(event_type)) stored)`,
-			want: result{0, "unchanged  table  public.computed\n" +
-				"created  publication  computed\n" +
-				"unchanged  checkpoint  walpost.checkpoint\n" +
-				"created  slot  computed\n" +
-				"next: walpost run --slot computed --publication computed --table public.computed --brokers HOST:9092\n", "warning: PostgreSQL does not publish generated columns: events lack the values of tenant_id of public.computed\n" +
-				"hint: make it an ordinary column that the application or a BEFORE INSERT trigger fills\n"},
+			want: result{2, "", "error: table public.computed: column tenant_id is a generated column, which PostgreSQL does not publish by default\n" +
+				"hint: make it an ordinary column that the application or a trigger fills; or, for a stored column on PostgreSQL 18 or later, " +
+				"create publication \"computed\" for table public.computed with (publish = 'insert', publish_via_partition_root = true, publish_generated_columns = stored), " +
+				"or if that exists, alter publication \"computed\" set (publish_generated_columns = stored); " +
+				"or, to publish events without it, add ignore: [tenant_id] to the table in postgres.tables\n"},
 		},
 		{
-			name: "validate with a generated column", args: []string{"config", "validate", "--connect", "--brokers=k", "--table=public.computed"},
-			want: result{0, "the configuration is valid (no file) and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: walpost check --table public.computed\n", "warning: PostgreSQL does not publish generated columns: events lack the values of tenant_id of public.computed\n" +
-				"hint: make it an ordinary column that the application or a BEFORE INSERT trigger fills\n"},
+			name: "validate with a generated column that is not sent", args: []string{"config", "validate", "--connect", "--brokers=k", "--table=public.computed"},
+			sql:  "alter table computed alter tenant_id drop expression",
+			want: result{0, "the configuration is valid (no file) and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: walpost check --table public.computed\n", ""},
 		},
 		{
 			name: "a publication that publishes more", args: []string{"init"},
