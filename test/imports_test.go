@@ -75,7 +75,7 @@ var mayImport = map[string][]string{
 	"internal/command/drill/judge": {},
 	"internal/command/comparecmd": {
 		"decoder", "internal/command", "internal/config", "internal/debezium", "internal/debezium/router", "internal/kafka/client", "internal/kafka/codec",
-		"internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rowchange",
+		"internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/tablecheck",
 		"internal/record/rows", "sink", "slot",
 		"internal/command/initcmd", "internal/config/template", "internal/record/mapping", "internal/source/setup",
 	},
@@ -263,7 +263,7 @@ var mayImport = map[string][]string{
 	"internal/relay/poll/marks":    {"checkpoint", "internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/position", "internal/relay/poll/scan", "slot"},
 	"internal/relay/poll/position": {},
 	"internal/relay/poll/scan":     {"internal/pg", "internal/relay/poll/cursor", "slot"},
-	"internal/relay/poll/window":   {"internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/position", "internal/relay/poll/scan", "slot"},
+	"internal/relay/poll/window":   {"checkpoint", "internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/position", "internal/relay/poll/scan", "slot"},
 	"internal/relay/quarantine": {
 		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg/stored", "internal/record/event",
 		"internal/record/route", "internal/record/rowchange", "internal/relay/continuity", "internal/relay/health", "sink", "slot",
