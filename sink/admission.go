@@ -54,7 +54,7 @@ func (k *Kafka) onRefused(name string, why error) {
 		Topic: name, Partition: -1, Class: v.Class, Reason: v.Reason, Since: time.Now(), Err: failure(name, -1, v, why.Error()),
 		settledBytes: k.buffer.settledBytes,
 	})
-	k.log.Warn("topic blocked", zap.String("topic", name), zap.String("reason", v.Reason), zap.Error(why))
+	k.log.Warn("topic blocked", zap.String("topic", name), zap.String("reason", v.Reason), zap.Error(why), zap.Stringer("hint", v.Hint))
 }
 
 // isRefused reports whether a topic is blocked by Recovery.Admit. The mutex is held.
