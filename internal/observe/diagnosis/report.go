@@ -186,7 +186,9 @@ func (f *Facts) missing() string {
 		switch {
 		case !slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool { return !g.Unproven() }):
 			parts = append(parts, "none is missing unless its row was deleted")
-		case f.Messages, len(f.Deleting) > 0, slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.OldPrimary || len(g.Dropped) > 0 }):
+		case f.Messages, len(f.Deleting) > 0, slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool {
+			return g.Reason == checkpoint.OldPrimary || g.Reason == checkpoint.RowsDeleted || len(g.Dropped) > 0
+		}):
 			parts = append(parts, "events that are not in the outbox are permanently lost")
 		case slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool { return !stored.ParseGapProblem(g.Problem).Backfilled }):
 			parts = append(parts, "recoverable while their rows are in the outbox")
