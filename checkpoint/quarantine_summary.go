@@ -70,6 +70,7 @@ type QuarantineReason struct {
 	Detail     string    // the detail of one of them, preferably of one that was not even sent
 	RetryAt    time.Time // the next scheduled retry, or zero
 	WholeTopic bool      // they wait for their topic
+	Unasked    bool      // they are records of logical messages that a connector publishes by default
 }
 
 // Words returns the cause and the hint that were stored with the refusal.
@@ -121,11 +122,12 @@ func ReadQuarantine(ctx context.Context, db Executor, slot string) (*QuarantineS
 	if err := bind("summarizeQuarantine", args{"slot": slot, "reasons": listedReasons}).run(ctx, db, visit(q.add)); err != nil || q.Events == 0 {
 		return q, err
 	}
-	pieces, err := one[int64](ctx, db, bind("sumPieces", args{"slot": slot}))
+	pieces, err := one[struct{ Bytes, MessageBytes int64 }](ctx, db, bind("sumPieces", args{"slot": slot}))
 	if ignoreNoStore(err) != nil { // version 1 of the schema lacks walpost.quarantine_part
 		return nil, err
 	}
-	q.Bytes += pieces
+	q.Bytes += pieces.Bytes
+	q.MessageBytes += pieces.MessageBytes
 	if q.Topics, err = topicsAfter(ctx, db, slot, ""); err != nil {
 		return nil, err
 	}

@@ -2,8 +2,10 @@
 
 -- name: listOpenGroups
 -- listOpenGroups returns the topics and keys that have open events. With @hashed, a long key is replaced by its hash.
+-- A connector's logical message that Kafka has refused has neither table nor id, and blocks nothing.
 select distinct topic, case when state = 'topic' then null when @hashed::boolean and length(key) > 64 then sha256(key) else key end as key, state = 'topic' as all
-  from walpost.quarantine where slot = @slot and topic <> '' and state in ('refused', 'behind', 'topic') order by 1;
+  from walpost.quarantine where slot = @slot and topic <> '' and state in ('refused', 'behind', 'topic')
+   and not (state = 'refused' and source_table = '' and event_id = '' and not is_row and reason <> 'partition_unavailable') order by 1;
 
 -- name: listKnownPositions
 -- listKnownPositions returns the positions of all events from @from on. The LSN is binary, because parsing many would delay a start.

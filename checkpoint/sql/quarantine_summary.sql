@@ -11,8 +11,8 @@ select state = 'behind' or reason = '' as blocked, coalesce(listed_reason, '') a
        coalesce(min(detail) filter (where {{stored.NotTried(detail)}}), min(nullif(detail, '')), '') as detail,
        coalesce(min(case when retry_at is not null then greatest(retry_at, now()) end), '0001-01-01 00:00+00') as retry_at,
        coalesce(sum(coalesce(length(value), value_bytes, 0)), 0) as bytes,
-       count(*) filter (where source_table = '' and not is_row) as messages,
-       coalesce(sum(length(value)) filter (where source_table = '' and not is_row), 0) as message_bytes
+       bool_and(source_table = '' and event_id = '' and not is_row) as unasked, count(*) filter (where source_table = '') as messages,
+       coalesce(sum(length(value)) filter (where source_table = ''), 0) as message_bytes
   from walpost.quarantine left join listed on listed_reason = reason and listed_topic = topic and state <> 'behind'
  where slot = @slot and state in ('refused', 'behind', 'topic') group by 1, 2, 3 order by 4 desc, 2, 3;
 
@@ -25,7 +25,11 @@ select reason, count(*) as topics, sum(events)::bigint as events, min(oldest) as
 
 -- name: sumPieces
 -- sumPieces returns the stored size of the pieces, except those of discarded rows that an operator can still retry.
-select coalesce(sum(pg_column_size(data)), 0)::bigint from walpost.quarantine_part p
+-- message_bytes is the part of it that came from no table.
+select coalesce(sum(pg_column_size(data)), 0)::bigint as bytes,
+       coalesce(sum(pg_column_size(data)) filter (where (commit_lsn, ordinal) in (
+         select commit_lsn, ordinal from walpost.quarantine where slot = @slot and is_row and source_table = '' and state = 'refused')), 0)::bigint as message_bytes
+  from walpost.quarantine_part p
  where slot = @slot and not exists (
          select from walpost.quarantine q where q.slot = p.slot and q.commit_lsn = p.commit_lsn and q.ordinal = p.ordinal
             and q.state = 'discarded' and q.is_row and q.reason <> 'row_too_large');

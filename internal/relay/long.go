@@ -49,7 +49,7 @@ func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Chan
 	defer p.wait.Store(p.wait.Swap(forLongRow))
 	from := io.MultiReader(bytes.NewReader(msg.Data), countingReader{msg.Rest, &p.pieces})
 	c, size := d.Ahead(msg.WALStart, msg.Data), msg.Size+msg.Unprinted
-	wanted, err := p.needsParts(ctx, &c)
+	wanted, err := p.needsParts(ctx, &c, msg.Size)
 	if err != nil {
 		return nil, err
 	}
@@ -73,13 +73,15 @@ func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Chan
 }
 
 // needsParts reports whether a long message is an event that has yet to be quarantined.
-func (p *pump) needsParts(ctx context.Context, c *decoder.Change) (bool, error) {
+func (p *pump) needsParts(ctx context.Context, c *decoder.Change, size int64) (bool, error) {
 	t := c.Transaction
 	switch {
 	case !p.quarantine.On():
 		return false, nil
+	case c.Kind == decoder.KindMessage && p.publishesUnasked():
+		return p.admitUnasked(c, size)
 	case c.Kind == decoder.KindMessage:
-		return !p.publishesUnasked() && (!p.opt.Source.Messages || event.IsEvent(c)), nil // a connector takes most messages
+		return !p.opt.Source.Messages || event.IsEvent(c), nil // a connector takes most messages
 	case c.Kind != decoder.KindInsert || c.Relation == nil || t == nil:
 		return false, nil
 	case p.last.includes(t.CommitLSN, eventAt(c.Ordinal)) || p.quarantine.Handled(t, c.Ordinal):

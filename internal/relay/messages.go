@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -30,18 +31,12 @@ func (p *pump) handleLogicalMessage(waiting, delivery context.Context, c *decode
 		return nil
 	}
 	publish, err := p.opt.Translator.Message(c, &p.record)
-	if c.Long > 0 && (publish || err != nil) {
-		err = rowchange.TooLarge(c, nil)
-	}
 	if p.publishesUnasked() {
-		if err != nil && !event.IsRegistryAway(err) {
-			p.refusals.warnUnasked(err)
-			publish, err = false, nil
-		}
-		if publish {
-			p.record.Tag.Source = sink.Unasked
-			defer func() { p.record.Tag.Source = 0 }() // the next record may be an event
-		}
+		publish, err = p.screenUnasked(c, publish, err)
+		p.record.Tag.Source = sink.Unasked
+		defer func() { p.record.Tag.Source = 0 }() // the next record may be an event
+	} else if c.Long > 0 && (publish || err != nil) {
+		err = rowchange.TooLarge(c, nil)
 	}
 	switch {
 	case err != nil:
@@ -66,6 +61,36 @@ func (p *pump) handleLogicalMessage(waiting, delivery context.Context, c *decode
 func (p *pump) publishesUnasked() bool {
 	t, ok := p.opt.Translator.(route.Unasked)
 	return ok && t.Unasked()
+}
+
+// screenUnasked corrects the translator's result for such a message. One that is too large for the relay goes to the
+// quarantine, if admitUnasked has let its parts be stored.
+func (p *pump) screenUnasked(c *decoder.Change, publish bool, err error) (bool, error) {
+	switch {
+	case event.IsRegistryAway(err):
+		return false, err
+	case err != nil:
+		p.refusals.warnUnasked(err)
+		return false, nil
+	case !publish || c.Long == 0:
+		return publish, nil
+	}
+	cause := rowchange.TooLarge(c, nil)
+	if p.large.isIncomplete(c) {
+		p.log.Warn("skipping an oversized logical message: the quarantine has no room for it", zap.Error(cause), zap.String("hint", unaskedHint))
+		return false, nil
+	}
+	cause.Fix = cause.Fix.OrElse(health.ExcludePrefixHint)
+	return false, cause
+}
+
+// admitUnasked reports whether the parts of such a message are to be stored. c has its prefix, but no content yet.
+func (p *pump) admitUnasked(c *decoder.Change, size int64) (bool, error) {
+	publish, err := p.opt.Translator.Message(c, &p.record)
+	if event.IsRegistryAway(err) {
+		return false, err
+	}
+	return publish && err == nil && p.quarantine.ReserveUnasked(size), nil
 }
 
 // warnUnasked logs the first such message that is skipped.

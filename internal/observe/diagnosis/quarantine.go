@@ -144,6 +144,9 @@ func ExplainReason(r checkpoint.QuarantineReason) (why string, hint *problem.Rem
 	if now := detail.Latest; detail.NotTried && (r.Reason != sink.TopicMissing || !detail.TopicCreationFailed) { // the first reason may be mended
 		why, hint = "they cannot be sent now: "+oneLine(now.Cause), now.Remedy().Then("these events are then published automatically")
 	}
+	if r.Unasked {
+		hint = hint.OrElse(health.ExcludePrefixHint)
+	}
 	return why, hint
 }
 

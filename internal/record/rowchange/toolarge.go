@@ -31,7 +31,7 @@ func memoryFor(row int64) int64 { return 96 + 5*max(row-12, 0) }
 
 // TooLarge refuses a change that is larger than an event may be. plan tells the event's id, and may
 // be nil.
-func TooLarge(c *decoder.Change, plan route.Plan) error {
+func TooLarge(c *decoder.Change, plan route.Plan) *event.Reject {
 	size := (c.Long + 1<<20 - 1) >> 20
 	r := &event.Reject{
 		TooLarge: true, LSN: c.LSN,

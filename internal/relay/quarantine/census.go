@@ -38,6 +38,10 @@ type counts struct {
 
 func (c counts) total() usage { return c.added.plus(usage{c.summary.Events, c.summary.Bytes}) }
 
+func (c counts) unasked() usage {
+	return c.addedUnasked.plus(usage{c.summary.Messages, c.summary.MessageBytes})
+}
+
 func (c counts) isStale(now time.Time) bool {
 	return now.Sub(c.readAt) >= emptyInterval || c.total().events != 0 && !now.Before(c.nextRead)
 }

@@ -26,28 +26,50 @@ type unaskedFilter struct {
 
 func isUnasked(r sink.Quarantined) bool { return r.Tag.Source == sink.Unasked }
 
-// filter drops unasked messages. Those that only wait for their topic or partition may fill a tenth of the quarantine.
+// blocksGroup reports whether later records wait for a quarantined one. They do not wait for an unasked message that
+// Kafka has refused, because any role could then block a prefix.
+func blocksGroup(r sink.Quarantined) bool {
+	return !isUnasked(r) || r.Scope != sink.Refused || r.Reason == sink.Unavailable
+}
+
+// filter drops the unasked messages beyond their share, which is a tenth of the quarantine.
 func (f *unaskedFilter) filter(events []sink.Quarantined) []sink.Quarantined {
 	if !slices.ContainsFunc(events, isUnasked) {
 		return events
 	}
 	f.census.mu.Lock()
 	defer f.census.mu.Unlock()
-	kept := f.census.addedUnasked.plus(usage{f.census.summary.Messages, f.census.summary.MessageBytes})
+	kept := f.census.unasked()
 	return slices.DeleteFunc(slices.Clone(events), func(e sink.Quarantined) bool {
 		if !isUnasked(e) {
 			return false
 		}
-		if e.Scope != sink.Refused || e.Reason == sink.Unavailable {
-			if kept.events < max(1, f.opt.MaxEvents/10) && kept.bytes+int64(len(e.Value)) <= f.opt.MaxBytes/10 {
-				kept.add(len(e.Value))
-				return false
-			}
+		if e.Row || f.fits(kept, int64(len(e.Value))) { // ReserveUnasked has admitted a row
+			kept.add(len(e.Value))
+			return false
+		}
+		if blocksGroup(e) {
 			f.rememberGroup(e)
 		}
 		f.term.Ignore("unasked")
 		return true
 	})
+}
+
+// fits reports whether the share has room for another message.
+func (f *unaskedFilter) fits(kept usage, size int64) bool {
+	return kept.events < max(1, f.opt.MaxEvents/10) && kept.bytes+size <= f.opt.MaxBytes/10
+}
+
+// ReserveUnasked reports whether the share has room for the parts of an unasked message, and counts them if so.
+func (w *Writer) ReserveUnasked(size int64) bool {
+	w.census.mu.Lock()
+	defer w.census.mu.Unlock()
+	if !w.unasked.fits(w.census.unasked(), size) {
+		return false
+	}
+	w.census.addedUnasked.bytes += size
+	return true
 }
 
 // rememberGroup records the group of a dropped message. The caller holds census.mu.

@@ -144,6 +144,9 @@ func (w *Writer) addEntry(b *batch, e *sink.Quarantined) {
 		b.size.add(len(e.Value))
 	}
 	encodeTimes(&entry, e.Dated)
+	if !blocksGroup(*e) { // a retry that fails would block its group
+		delay = 0
+	}
 	if delay > 0 && entry.State != checkpoint.StateTopic { // the schedule retries a topic as a whole
 		entry.RetryAt = w.now().Add(delay)
 	}
