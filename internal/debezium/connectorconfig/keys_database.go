@@ -5,6 +5,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
+	"github.com/walpost/walpost/internal/debezium/registry"
 )
 
 // The classes that are meant, and how Connect lets them be abbreviated.
@@ -22,6 +25,11 @@ func identityRules() []rule {
 	}
 }
 
+// cloudConverters are the converters that correspond to Confluent Cloud's formats.
+const cloudConverters = "JSON is " + kafkaconnect.ClassJSON + " with schemas.enable=false, and STRING is " + kafkaconnect.ClassString +
+	"; AVRO is " + registry.ClassConfluentAvro + ", JSON_SR is " + registry.ClassJSONSchema + ", and PROTOBUF is " + registry.ClassProtobuf +
+	", each with schema.registry.url"
+
 func decideClass(r *reading, s *setting) verdict {
 	class := strings.TrimSpace(s.value)
 	for _, ours := range connectorClasses {
@@ -31,6 +39,10 @@ func decideClass(r *reading, s *setting) verdict {
 	}
 	if class == "" {
 		return refused("not set, so walpost cannot determine whether this is a PostgreSQL connector", "add connector.class="+connectorClasses[0])
+	}
+	if class == "PostgresCdcSourceV2" {
+		return refused("Confluent Cloud's managed Debezium connector names its converters with keys of its own",
+			"set connector.class="+connectorClasses[0]+", and replace output.key.format and output.data.format with key.converter and value.converter: "+cloudConverters)
 	}
 	return refused("walpost replaces only Debezium's PostgreSQL connector", "pass the configuration of a "+connectorClasses[0])
 }

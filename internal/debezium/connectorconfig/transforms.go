@@ -43,6 +43,10 @@ func (r *reading) router() {
 		switch {
 		case len(routers) == 0:
 			r.verdicts[s] = noRouter()
+		case len(routers) > 1 && slices.ContainsFunc(routers, func(i int) bool { return r.set("transforms." + aliases[i] + ".predicate") }):
+			r.verdicts[s] = refused("there are two outbox routers with predicates, and a relay has one router",
+				"run one relay for each router: give each a copy of this file with only that router, its tables in table.include.list, and its own slot.name; "+
+					`see "Two routers" in docs/reference/debezium.md`)
 		case len(routers) > 1:
 			r.verdicts[s] = refused("there are two outbox routers", "keep one of them")
 		case slices.ContainsFunc(aliases, func(a string) bool { return !r.set("transforms." + a + ".type") }):
