@@ -14,8 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
-	"github.com/walpost/walpost/internal/debezium/connectorconfig"
-	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/registry"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
@@ -51,7 +49,12 @@ func Run(ctx context.Context, opt Options) (diagnosis.CheckReport, error) {
 	var kafkaReport, registryReport diagnosis.CheckReport
 	postgres.Go(func() { db.gather(ctx) })
 	if opt.Connector != nil {
-		others.Go(func() { registryReport = diagnosis.CheckRegistries(probeRegistries(ctx, opt.Connector)) })
+		others.Go(func() {
+			registryReport = diagnosis.CheckRegistries(probeRegistries(ctx, opt, func() registry.Topics {
+				postgres.Wait()
+				return db.topics.forRegistry(opt.Connector.Spec)
+			}))
+		})
 	}
 	if kafka != nil {
 		cluster := kafka.Inspect(ctx, func() kafkafacts.Wanted {
@@ -81,24 +84,4 @@ func tryTempDir() error {
 		return err
 	}
 	return errors.Join(f.Close(), os.Remove(f.Name()))
-}
-
-func probeRegistries(ctx context.Context, connector *debezium.Options) []diagnosis.CheckRegistryFacts {
-	options := kafkaconnect.Options{JavaVersion: connector.JavaVersion, Caller: &kafkaconnect.Caller{Context: ctx}}
-	var key, value []diagnosis.CheckRegistryFacts
-	probe := func(name string, role kafkaconnect.Role, spec connectorconfig.ConverterSpec) (list []diagnosis.CheckRegistryFacts) {
-		converter, err := registry.New(spec.Class, role, spec.Options, options)
-		if err != nil {
-			return []diagnosis.CheckRegistryFacts{{Converter: name, Address: "converter", Err: err}}
-		}
-		for _, p := range registry.Probe(converter) {
-			list = append(list, diagnosis.CheckRegistryFacts{Converter: name, Address: p.Address, Registers: p.Registers, Err: p.Err, Unsure: p.Unsure})
-		}
-		return list
-	}
-	var both sync.WaitGroup
-	both.Go(func() { key = probe("key", kafkaconnect.RoleKey, connector.Spec.Key) })
-	both.Go(func() { value = probe("value", kafkaconnect.RoleValue, connector.Spec.Value) })
-	both.Wait()
-	return append(key, value...)
 }

@@ -9,6 +9,9 @@ type CheckRegistryFacts struct {
 	Registers bool   // the converter registers its schemas
 	Err       error
 	Unsure    bool // the server answered, but does not list schemas
+
+	Rule          error // a subject has a rule that walpost does not run
+	BeforeUpgrade bool  // Rule is only a warning, because the upgrade does not cause it
 }
 
 // CheckRegistries judges the schema registries. A converter uses the first address that answers.
@@ -21,6 +24,10 @@ func CheckRegistries(all []CheckRegistryFacts) CheckReport {
 	for _, f := range all {
 		item := w.item("registry", f.Converter+" "+f.Address)
 		switch {
+		case f.Rule != nil && f.BeforeUpgrade:
+			item.problem(health.Warn, f.Rule)
+		case f.Rule != nil:
+			item.problem(health.Fail, f.Rule)
 		case f.Err != nil && (f.Unsure || answers[f.Converter]):
 			item.problem(health.Warn, f.Err)
 		case f.Err != nil:
