@@ -106,8 +106,8 @@ func (a *App) StartOptions(cfg *config.Config, conn *pgx.ConnConfig, log *zap.Lo
 		Tables: a.namedInstead(cfg), Look: cfg.Sink == config.SinkStdout, JavaVersion: cfg.Debezium.JavaVersion, Allow: cfg.Topics.Allow, Log: log,
 		TimeZone:    cfg.Retention.TimeZone,
 		ExpandLimit: int64(cfg.Relay.MaxEventBytes),
-		PublishedOlder: func(ctx context.Context) (published, known bool, why string) {
-			return takeover.Published(ctx, takeover.Options{Spec: spec, Storage: storage, ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg)})
+		PublishedOlder: func(ctx context.Context, conn *pgx.Conn) (published, known bool, why string) {
+			return takeover.Published(ctx, conn, takeover.Options{Spec: spec, Slot: cfg.Postgres.Slot, Storage: storage, ReadFile: a.ReadFile, ReadTopic: a.ReadTopic(cfg)})
 		},
 	}
 }

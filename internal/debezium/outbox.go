@@ -96,6 +96,10 @@ func (c *connector) Match(ctx context.Context, conn *pgx.Conn) (tables.Found, er
 	return start.Match(ctx, conn, c.opt.Spec)
 }
 
+func (c *connector) Beyond(ctx context.Context, conn *pgx.Conn) (tables.Beyond, error) {
+	return start.Beyond(ctx, conn, c.opt.Spec, c.opt.Tables)
+}
+
 func (c *connector) Selects(table slot.Table) bool {
 	t, err := c.stream()
 	return err == nil && t.selection.Captured(table)
@@ -187,6 +191,6 @@ func (c *connector) TopicsOfRows(ctx context.Context, defs []*slot.Definition) (
 	return t.Named(ctx, defs)
 }
 
-func (c *connector) PublishedOlder(ctx context.Context) (published, known bool, why string) {
-	return c.opt.PublishedOlder(ctx)
+func (c *connector) PublishedOlder(ctx context.Context, conn *pgx.Conn) (published, known bool, why string) {
+	return c.opt.PublishedOlder(ctx, conn)
 }

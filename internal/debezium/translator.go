@@ -48,7 +48,7 @@ type Options struct {
 	// FirstStart is that of tables.Traits. Only a relay needs it.
 	FirstStart *atomic.Bool
 	// PublishedOlder is that of tables.Predecessor. Only a relay needs it.
-	PublishedOlder func(context.Context) (published, known bool, why string)
+	PublishedOlder func(context.Context, *pgx.Conn) (published, known bool, why string)
 	Log            *zap.Logger
 
 	newConverter converterFunc // replaces registry.New, unless it is nil
@@ -237,10 +237,7 @@ func (t *Translator) Message(c *decoder.Change, rec *sink.Record) (bool, error) 
 }
 
 // Unasked implements route.Unasked.
-func (t *Translator) Unasked() bool {
-	o := &t.opt.Spec.Router
-	return len(o.MessagePrefixes) == 0 || o.OtherPrefixes
-}
+func (t *Translator) Unasked() bool { return !t.opt.Spec.Router.SelectsMessages() }
 
 // leftOut says that topics.allow leaves out what is no event and need not be there. Delivery
 // goes on without.

@@ -49,6 +49,7 @@ func (n noRows) History() slot.History                     { return n.history }
 func (n noRows) Close(context.Context)                     {}
 func (n noRows) Refused(backfill.Selection) *problem.Error { return nil }
 
+func (n noRows) Beyond() string                            { return "" }
 func (n noRows) Emptied(backfill.Selection) *problem.Error { return nil }
 func (n noRows) Replaced(context.Context, string, []*slot.Definition) ([]slot.Table, error) {
 	return nil, nil

@@ -218,6 +218,7 @@ func (*snapshot) Survey(context.Context, *slot.Definition) (backfill.Survey, err
 
 func (*snapshot) Above(context.Context, string) (string, error) { return "", nil }
 func (*snapshot) Refused(backfill.Selection) *problem.Error     { return nil }
+func (*snapshot) Beyond() string                                { return "" }
 func (*snapshot) Emptied(backfill.Selection) *problem.Error     { return nil }
 func (*snapshot) Unread(context.Context) ([]slot.Table, error)  { return nil, nil }
 func (*snapshot) Written(context.Context, string, string, bool) (written, known bool, err error) {

@@ -163,8 +163,8 @@ func (r *reading) besideSnapshot(tables []string) {
 	if s == nil {
 		s = &setting{written: r.writtenAs("snapshot.mode"), origin: "default"}
 	}
-	r.revise(s, differs(Honoured, "a snapshot includes only outbox tables", "Debezium also publishes the rows "+others,
-		"if consumers need these rows, let Debezium finish its snapshot before walpost takes over"))
+	r.revise(s, differs(Honoured, "a snapshot includes only outbox tables, and is refused if it would omit rows", "Debezium also publishes the rows "+others,
+		"if consumers need these rows, let Debezium finish its snapshot before walpost takes over; otherwise set snapshot.include.collection.list to the outbox tables"))
 }
 
 // configuredSnapshot is the mode that the parts of configuration_based make, which are off

@@ -64,6 +64,9 @@ func newMessages(o *Options, source *source) (*messages, error) {
 	return m, nil
 }
 
+// SelectsMessages reports whether message.prefix.include.list asks for logical messages.
+func (o *Options) SelectsMessages() bool { return len(o.MessagePrefixes) > 0 && !o.OtherPrefixes }
+
 // wants says whether the lists select a message.
 func (m *messages) wants(c *decoder.Change) bool {
 	match := slices.ContainsFunc(m.prefixes, func(re *javaregex.Regexp) bool { return re.MatchWhole(c.Message.Prefix) })

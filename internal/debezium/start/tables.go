@@ -351,7 +351,7 @@ func snapshotHasAll(spec *connectorconfig.Spec, outbox []slot.Table) error {
 		return err
 	}
 	for _, t := range outbox {
-		if !matches(s.snapshot, t.Schema+"."+t.Name) {
+		if !s.inSnapshot(t) {
 			return &slot.Error{
 				Kind: slot.ErrTable, Text: "snapshot.include.collection.list excludes " + t.String() + ", but walpost's snapshot includes all outbox tables",
 				HintText: connectorconfig.HintOfSnapshotTables,

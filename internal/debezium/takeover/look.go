@@ -83,7 +83,9 @@ func Look(ctx context.Context, opt Options) (*Plan, error) {
 		return nil, err
 	}
 	usable := p.lookAtSlot(opt.Config.Database, opt.Spec)
-	p.lookAtStored(ctx, &opt)
+	if err := p.lookAtStored(ctx, conn, &opt); err != nil {
+		return nil, err
+	}
 	if usable {
 		p.lookAtBacklog(ctx, conn, &opt)
 		if err := p.lookAtHolder(ctx, conn, &opt); err != nil {
@@ -230,8 +232,8 @@ func (p *Plan) lookAtPublication(ctx context.Context, conn *pgx.Conn, opt *Optio
 	return err
 }
 
-func (p *Plan) lookAtStored(ctx context.Context, opt *Options) {
-	stored, o := readStored(ctx, opt)
+func (p *Plan) lookAtStored(ctx context.Context, conn *pgx.Conn, opt *Options) error {
+	stored, o := readCurrent(ctx, conn, opt)
 	p.Stored = stored
 	published, known, why := stored.published(o, opt.Spec)
 	p.snapshotUnknown = !known && !p.settled(o)
@@ -246,6 +248,15 @@ func (p *Plan) lookAtStored(ctx context.Context, opt *Options) {
 	if o != nil {
 		p.Findings = append(p.Findings, p.Stored.compare(p.Slot, explainLead(opt, p.Protection.Had))...)
 	}
+	if opt.Snapshot != "initial" || p.Protection.Snapshot == checkpoint.SnapshotDelivered {
+		return nil
+	}
+	// The relay would refuse the snapshot only after Debezium has been stopped.
+	beyond, err := start.Beyond(ctx, conn, opt.Spec, nil)
+	if err != nil {
+		return err
+	}
+	return p.decide(beyond.CheckSnapshot(ctx, conn, p.Tables))
 }
 
 // settled says that the rows from before the slot were dealt with when walpost had

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
@@ -105,6 +106,28 @@ func readStored(ctx context.Context, opt *Options) (Stored, *offsets.Offset) {
 	return s, nil
 }
 
+// readCurrent is readStored, except that a position beyond the server's WAL counts as absent. It reads the end of the
+// WAL last, because Debezium may still be running.
+func readCurrent(ctx context.Context, conn *pgx.Conn, opt *Options) (Stored, *offsets.Offset) {
+	s, o := readStored(ctx, opt)
+	if o == nil {
+		return s, nil
+	}
+	absent := Stored{Place: s.Place, Connector: s.Connector}
+	switch info, err := slot.Inspect(ctx, conn, opt.Slot); {
+	case err != nil:
+		absent.State = StateUnknown
+		absent.Text = "cannot compare the stored offset with the server's WAL: " + err.Error()
+	case o.Delivered() > info.CurrentLSN:
+		absent.State = StateNone
+		absent.Text = fmt.Sprintf("the stored offset %s is beyond the end of this server's WAL (%s), so it comes from another server, as after a move by pg_dump",
+			o.Delivered(), info.CurrentLSN)
+	default:
+		return s, o
+	}
+	return absent, nil
+}
+
 // published says whether Debezium has published the rows that were in the table
 // before it made the slot. It makes the slot first, then publishes them, and
 // stores its first position up to a minute later: a slot alone says nothing.
@@ -128,9 +151,9 @@ func (s *Stored) published(o *offsets.Offset, spec *connectorconfig.Spec) (publi
 
 // Published says whether Debezium has published the rows that were in the table
 // before it made the slot, whether that is known, and why. Of opt it uses what says
-// where Debezium stores its position.
-func Published(ctx context.Context, opt Options) (published, known bool, why string) {
-	s, o := readStored(ctx, &opt)
+// where Debezium stores its position, and Slot.
+func Published(ctx context.Context, conn *pgx.Conn, opt Options) (published, known bool, why string) {
+	s, o := readCurrent(ctx, conn, &opt)
 	return s.published(o, opt.Spec)
 }
 

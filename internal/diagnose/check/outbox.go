@@ -71,6 +71,16 @@ func (d *database) snapshotsAtStart(ctx context.Context) bool {
 	return state == checkpoint.SnapshotBegun || d.outbox.SnapshotMode == "always"
 }
 
+// checkSnapshot fails if the relay would refuse the snapshot of its next start. A lost slot gets a backfill instead.
+func (d *database) checkSnapshot(ctx context.Context) {
+	if !d.outbox.Connector || !d.facts.Mapping.OK() || !d.snapshotsAtStart(ctx) {
+		return
+	}
+	if hasSlot := d.info != nil && d.info.Exists; hasSlot || d.stored == nil || d.stored.LSN == 0 {
+		d.facts.Mapping.Err = d.outbox.CheckSnapshot(ctx, d.conn)
+	}
+}
+
 func (d *database) checkPrivileges(ctx context.Context) {
 	f := &d.facts
 	opt := d.source.Desired(setup.Desired{Tables: d.tables, Deletes: d.cfg.Retention.Published > 0})

@@ -39,6 +39,8 @@ type Mapping interface {
 	Adopt(context.Context, *pgx.Conn, []slot.Table) error
 	// Adopted returns the tables that the translators know, including those that were dropped since.
 	Adopted() []slot.Table
+	// Beyond returns what the mapping publishes besides the outbox's events.
+	Beyond(context.Context, *pgx.Conn) (Beyond, error)
 
 	// Fits returns an error if the rows of an adopted table yield no records.
 	Fits(*decoder.Relation) error
@@ -118,7 +120,7 @@ type Predecessor interface {
 	// TopicsOfRows returns the topics of the tables' rows, or nil if they cannot be determined.
 	TopicsOfRows(context.Context, []*slot.Definition) (map[string]bool, error)
 	// PublishedOlder reports whether the tool has published the rows from before the slot, whether that is known, and why.
-	PublishedOlder(context.Context) (published, known bool, why string)
+	PublishedOlder(context.Context, *pgx.Conn) (published, known bool, why string)
 }
 
 // Translator returns a new translator, after adopting the selected tables if that has not happened yet.

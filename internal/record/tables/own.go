@@ -94,6 +94,8 @@ func (m *ownMapping) Match(ctx context.Context, conn *pgx.Conn) (Found, error) {
 	return found, nil
 }
 
+func (*ownMapping) Beyond(context.Context, *pgx.Conn) (Beyond, error) { return Beyond{}, nil }
+
 // Selects is false for a table that the configuration also names in full.
 func (m *ownMapping) Selects(table slot.Table) bool {
 	entry, ok := m.cfg.Postgres.Table(table.Schema, table.Name)

@@ -66,6 +66,7 @@ func outbox() *tables {
 func (s *tables) Tables() []*slot.Definition                 { return s.defs }
 func (*tables) Start() pglogrepl.LSN                         { return 100 }
 func (*tables) Refused(Selection) *problem.Error             { return nil }
+func (*tables) Beyond() string                               { return "" }
 func (*tables) Emptied(Selection) *problem.Error             { return nil }
 func (*tables) Unread(context.Context) ([]slot.Table, error) { return nil, nil }
 

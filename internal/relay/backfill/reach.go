@@ -40,6 +40,22 @@ func (j *Job) outOfReach(ctx context.Context) (*problem.Error, error) {
 	return nil, nil
 }
 
+// withBeyond adds the doubt about the records that only the stream delivers. beyond is Rows.Beyond. A gap that is
+// limited to some tables or topics does not concern them.
+func (v Verdict) withBeyond(beyond string) Verdict {
+	if beyond == "" || !slices.ContainsFunc(v.Gaps, func(g checkpoint.Gap) bool { return !Limited(g) && g.Reason != checkpoint.KafkaLost }) {
+		return v
+	}
+	doubt := &problem.Error{
+		Text: "the connector also publishes " + beyond + ", which walpost cannot backfill: those of the gap may be missing",
+		Fix:  problem.Do("compare their topics with the application's data, and have the application write again what is missing; then close the gap with %q", walpost.GiveUp),
+	}
+	if v.Doubt != nil && !v.Unproven { // giving up answers both doubts, so the operator must see both
+		doubt = &problem.Error{Text: v.Doubt.Text + "; " + doubt.Text, Fix: v.Doubt.Remedy()}
+	}
+	return Verdict{Gaps: v.Gaps, Summary: v.Summary, Doubt: doubt}
+}
+
 // swappedTables is the doubt about another table that had an outbox's name for a while.
 func (j *Job) swappedTables() *problem.Error {
 	var replaced, others, inserts []string

@@ -24,6 +24,7 @@ type reachSample struct {
 }
 
 func (reachSample) Refused(Selection) *problem.Error               { return nil }
+func (reachSample) Beyond() string                                 { return "" }
 func (reachSample) Emptied(Selection) *problem.Error               { return nil }
 func (reachSample) Above(context.Context, string) (string, error)  { return "", nil }
 func (s reachSample) Unread(context.Context) ([]slot.Table, error) { return s.unread, nil }

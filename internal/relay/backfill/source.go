@@ -57,6 +57,8 @@ type Rows interface {
 	Survey(ctx context.Context, table *slot.Definition) (Survey, error)
 	// Refused describes a selected table that cannot or must not be read, or is nil.
 	Refused(Selection) *problem.Error
+	// Beyond names the records that a connector publishes besides the outbox's events, or is empty.
+	Beyond() string
 	// Unread returns the published tables that have an outbox's columns and are not read.
 	Unread(ctx context.Context) ([]slot.Table, error)
 }

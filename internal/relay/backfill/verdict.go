@@ -53,6 +53,7 @@ type Conclusion struct {
 	verdicts []Verdict      // those that need no count
 	parts    []*Job         // the rest
 	noRows   *problem.Error // see topicsWithoutRows
+	beyond   string         // see Rows.Beyond
 	first    count
 	firstAt  time.Time
 }
@@ -61,7 +62,7 @@ type Conclusion struct {
 func (j *Job) Conclude(ctx context.Context, result Result, declared bool) (_ *Conclusion, err error) {
 	c := &Conclusion{
 		opt: j.opt, tables: append(slot.OIDsOf(j.rows.Tables()), oidsOfGaps(j.Gaps...)...), declared: declared,
-		summary: stored.Summary{Events: result.Published, Rows: result.Rows},
+		summary: stored.Summary{Events: result.Published, Rows: result.Rows}, beyond: j.rows.Beyond(),
 	}
 	if from := j.Wanted.From; from.IsZero() {
 		c.noRows = j.topicsWithoutRows(result)
@@ -77,7 +78,7 @@ func (j *Job) Conclude(ctx context.Context, result Result, declared bool) (_ *Co
 			doubt = evidence.Judge().Doubt
 		}
 		if doubt != nil {
-			c.verdicts = append(c.verdicts, Verdict{Gaps: part.Gaps, Summary: c.summary, Doubt: doubt})
+			c.verdicts = append(c.verdicts, Verdict{Gaps: part.Gaps, Summary: c.summary, Doubt: doubt}.withBeyond(c.beyond))
 		} else {
 			c.parts = append(c.parts, part)
 		}
@@ -109,7 +110,7 @@ func (c *Conclusion) Verdicts(ctx context.Context) ([]Verdict, error) {
 		}
 		v.Gaps = part.Gaps
 		v.Summary = c.summary
-		verdicts = append(verdicts, v)
+		verdicts = append(verdicts, v.withBeyond(c.beyond))
 	}
 	return verdicts, nil
 }

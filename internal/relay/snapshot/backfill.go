@@ -120,6 +120,7 @@ type missing struct {
 	were       map[uint32]slot.Table // see tables.Set.FormerNames
 	translator route.Translator
 	refused    tables.Set
+	beyond     tables.Beyond
 	cfg        *config.Config
 	emptied    map[*slot.Definition]*slot.Error // what Rows has left out, for each table
 }
@@ -167,6 +168,9 @@ func (m *missing) Refused(selected backfill.Selection) *problem.Error {
 	}
 	return nil
 }
+
+// Beyond implements backfill.Rows.
+func (m *missing) Beyond() string { return m.beyond.String() }
 
 // Narrow adds the configured time column.
 func (m *missing) Narrow(ctx context.Context, def *slot.Definition, by slot.Narrowing) (slot.Narrowed, error) {

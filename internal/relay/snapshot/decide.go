@@ -229,7 +229,7 @@ func (r *Reader) ask(ctx context.Context, conn *pgx.Conn, mode string, left left
 	if r.Outbox.Predecessor != nil {
 		var published bool
 		var reason string
-		if published, known, reason = r.Outbox.Predecessor.PublishedOlder(ctx); published {
+		if published, known, reason = r.Outbox.Predecessor.PublishedOlder(ctx, conn); published {
 			r.Log.Info("no snapshot of the rows from before the slot", zap.String("slot", name), zap.String("reason", reason))
 			return planNothing, nil
 		}

@@ -66,6 +66,6 @@ func (p predecessor) TopicsOfRows(ctx context.Context, defs []*slot.Definition) 
 	return p.topics(ctx, defs)
 }
 
-func (p predecessor) PublishedOlder(ctx context.Context) (published, known bool, why string) {
+func (p predecessor) PublishedOlder(ctx context.Context, _ *pgx.Conn) (published, known bool, why string) {
 	return p.published(ctx)
 }

@@ -43,6 +43,9 @@ func (r outboxSource) resolve(ctx context.Context, conn *pgx.Conn, selected back
 		return nil, err
 	}
 	m := &missing{tables: append(former, set.Readable()...), were: set.FormerNames(), cfg: r.Config, translator: r.Translator}
+	if m.beyond, err = r.Outbox.Beyond(ctx, conn); err != nil {
+		return nil, err
+	}
 	m.emptied = make(map[*slot.Definition]*slot.Error)
 	m.refused = set.In(tables.Unfit, tables.Refused)
 	refuse := func(def *slot.Definition, text, hint string) {
