@@ -236,12 +236,17 @@ func expiringCertificate(t *testing.T) string {
 
 func checkConnector(c *checker) {
 	var status, writes atomic.Int32
+	var encrypts atomic.Bool
 	status.Store(http.StatusOK)
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			writes.Add(1)
 		}
 		w.WriteHeader(int(status.Load()))
+		if encrypts.Load() && strings.HasSuffix(r.URL.Path, ".order-key/versions/latest") {
+			_, _ = io.WriteString(w, `{"id":7,"schema":"\"string\"","ruleSet":{"domainRules":[{"name":"pii","type":"ENCRYPT","mode":"WRITEREAD"}]}}`)
+			return
+		}
 		_, _ = io.WriteString(w, "[]")
 	}))
 	defer registry.Close()
@@ -259,6 +264,9 @@ func checkConnector(c *checker) {
 		c.t.Errorf("the connector's topics do not come from its rows: %+v", l)
 	}
 	key := "registry key " + registry.URL + "/"
+	encrypts.Store(true)
+	c.only(key, health.Fail, nil)
+	encrypts.Store(false)
 	status.Store(http.StatusUnauthorized)
 	c.only(key, health.Fail, nil)
 	registry.Close()

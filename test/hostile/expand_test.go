@@ -84,7 +84,7 @@ func TestDistinctMembers(t *testing.T) {
 }
 
 // TestMessagesOfAnyRole: a role that may only connect sends logical messages that a connector cannot deliver: too large for
-// the relay, and too large for Kafka. The events pass, and so does a message that fits.
+// the relay, and too large for Kafka. They are quarantined. The events pass, and so does a message that fits.
 func TestMessagesOfAnyRole(t *testing.T) {
 	tier.Long(t, tier.Limits)
 	t.Parallel()
@@ -109,7 +109,5 @@ func TestMessagesOfAnyRole(t *testing.T) {
 		t.Errorf("%d messages, the first with key %q", len(got), got[0].Key)
 	}
 	r.stop()
-	if list := r.refused(0); len(list) > 0 {
-		t.Errorf("in quarantine: %+v", list)
-	}
+	r.refused(24) // those that Kafka has refused; the others depend on the share
 }

@@ -21,6 +21,7 @@ func TestShadowRun(t *testing.T) {
 	shadowTopic := "shadow." + s.topic
 	testkit.CleanUpTopic(t, s.kafka.Addr(), shadowTopic)
 
+	s.sh(relayRole, page.Line("walpost check"))
 	s.sh(relayRole, page.Block("jq"))
 	s.psql(adminRole, `alter role shop_owner replication`)
 	s.sh(relayRole, page.Line("walpost init"))

@@ -60,6 +60,7 @@ func TestIdentityAndDatabase(t *testing.T) {
 		{"name", "orders", Honoured, SeveritySame, "", nil},
 		{"connector.class", "PostgresConnector", Honoured, SeveritySame, "", nil},
 		{"connector.class", "io.debezium.connector.mysql.MySqlConnector", Refused, SeverityRefused, "PostgreSQL", nil},
+		{"connector.class", "PostgresCdcSourceV2", Refused, SeverityRefused, "connector.class=" + connectorClasses[0], nil},
 		{"connector.class", absent, Refused, SeverityRefused, "add connector.class", nil},
 		{"topic.prefix", absent, Refused, SeverityRefused, "database.server.name", nil},
 		{"topic.prefix", "a b", Refused, SeverityRefused, "letters", nil},
@@ -429,6 +430,10 @@ func TestTransforms(t *testing.T) {
 		{"transforms", absent, Refused, SeverityRefused, "no outbox router", nil},
 		{"transforms", "other", Refused, SeverityRefused, "no outbox router", nil},
 		{"transforms", "outbox,second", Refused, SeverityRefused, "two outbox routers", map[string]string{"transforms.second.type": routerClass}},
+		{
+			"transforms", "outbox,second", Refused, SeverityRefused, "one relay for each router",
+			map[string]string{"transforms.second.type": routerClass, "transforms.second.predicate": "p", "predicates": "p", "predicates.p.type": predicateClass, "predicates.p.pattern": "a"},
+		},
 		{"transforms", "outbox,second", Refused, SeverityRefused, "no type", nil},
 		{
 			"transforms.route.type", "org.apache.kafka.connect.transforms.RegexRouter", Refused, SeverityRefused, "add regex",

@@ -46,7 +46,7 @@ func ProbeRules(of kafkaconnect.Converter, topics Topics) (refused, err error) {
 // subjectsOf returns the subjects of the topics. That of a known topic need not exist, since it can inherit rules.
 func (c *converter) subjectsOf(store *confluent, topics Topics) ([]string, error) {
 	var subjects []string
-	if err := store.askOptional("subjects", &subjects); err != nil {
+	if err := store.askOptional("subjects?deleted=false", &subjects); err != nil {
 		return nil, err
 	}
 	subjects = slices.DeleteFunc(subjects, func(name string) bool {

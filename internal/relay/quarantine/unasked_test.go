@@ -75,7 +75,7 @@ func TestHeldWithoutEvents(t *testing.T) {
 	}
 }
 
-// TestShareOfUnaskedMessages checks that refused messages are dropped, and waiting ones fill only a tenth.
+// TestShareOfUnaskedMessages checks that refused and waiting messages together fill only a tenth.
 func TestShareOfUnaskedMessages(t *testing.T) {
 	t.Parallel()
 	var k keeping
@@ -87,7 +87,7 @@ func TestShareOfUnaskedMessages(t *testing.T) {
 		}
 		return list
 	}
-	for _, list := range [][]sink.Quarantined{of(sink.Unasked, sink.Refused, 9), of(sink.Unasked, sink.Topic, 2), of(sink.Unasked, sink.Topic, 9), of(0, sink.Refused, 1)} {
+	for _, list := range [][]sink.Quarantined{of(sink.Unasked, sink.Refused, 2), of(sink.Unasked, sink.Topic, 9), of(sink.Unasked, sink.Refused, 9), of(0, sink.Refused, 1)} {
 		if err := q.Keep(t.Context(), list); err != nil {
 			t.Error(err)
 		}
@@ -96,7 +96,18 @@ func TestShareOfUnaskedMessages(t *testing.T) {
 	for _, e := range k.list {
 		states[e.State]++
 	}
-	if states[checkpoint.StateTopic] != 3 || states[checkpoint.StateRefused] != 1 {
+	if states[checkpoint.StateTopic] != 1 || states[checkpoint.StateRefused] != 3 {
 		t.Errorf("kept: %v", states)
+	}
+}
+
+// TestShareOfUnaskedParts checks that messages that are stored in parts fill the same tenth.
+func TestShareOfUnaskedParts(t *testing.T) {
+	t.Parallel()
+	q := newKeeper(t)
+	*q.opt = Options{Store: &keeping{}, MaxEvents: 30, MaxBytes: 1000}
+	got := []bool{q.ReserveUnasked(101), q.ReserveUnasked(60), q.ReserveUnasked(60), q.ReserveUnasked(40)}
+	if diff := cmp.Diff([]bool{false, true, false, true}, got); diff != "" {
+		t.Error(diff)
 	}
 }

@@ -1,0 +1,62 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
+	"github.com/walpost/walpost/internal/testkit/topic"
+)
+
+// TestOversizedMessages checks that a connector's logical messages that are too large for Kafka or for the relay are
+// quarantined, block nothing, and can be retried or excluded.
+func TestOversizedMessages(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
+	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("message"), Partitions: 1})
+	keys := with("topic.prefix", o.prefix, "key.converter", connectJSON, "value.converter", connectJSON)
+	connector, worker := o.connectorFiles(keys)
+	o.withFiles(0, connector, worker, "init")
+	limits := []string{"--max-event-bytes", "4MiB", "--quarantine-max-bytes", "200MiB"}
+	emit := func(prefix string, size int) {
+		o.exec(`select pg_logical_emit_message(true, $1, repeat('x', $2))`, prefix, size)
+	}
+	const forKafka, forRelay, forShare = 1_500_000, 5_000_000, 25_000_000
+
+	r := o.runDebezium(connector, worker, limits...)
+	for _, size := range []int{forKafka, forRelay, forShare, 1} {
+		emit("orders", size)
+	}
+	o.awaitCount("message", 1)
+	o.awaitConfirmed()
+	if n := o.quarantined("refused"); n != 2 {
+		t.Fatalf("%d messages are quarantined, want the 2 that fit the share", n)
+	}
+	if said := o.withFiles(3, connector, worker, "status"); !strings.Contains(said, "message.prefix.exclude.list") {
+		t.Errorf("status does not say how to exclude a prefix: %s", said)
+	}
+	emit("tool", forKafka)
+	o.awaitQuarantined("refused", 3)
+	r.stop()
+
+	id := query[string](o, `select max(id)::text from walpost.quarantine`)
+	if said := o.withFiles(0, connector, worker, "quarantine", "show", id); !strings.Contains(said, "tool") {
+		t.Errorf("the entry does not show its prefix: %.2000s", said)
+	}
+	keys["message.prefix.exclude.list"] = "tool"
+	connector, worker = o.connectorFiles(keys)
+	r = o.runDebezium(connector, worker)
+	o.withFiles(0, connector, worker, "quarantine", "discard", id, "--reason", "another tool's", "--yes")
+	emit("tool", forShare)
+	emit("orders", 1) // the restart must not block the prefix
+	o.awaitCount("message", 2)
+
+	alterTopic(t, o.brokers, o.topic("message"), "max.message.bytes", "20000000")
+	o.retryAll()
+	r.stop()
+	if records, parts := len(o.read("message")), query[int](o, `select count(*) from walpost.quarantine_part`); records != 4 || parts > 0 {
+		t.Errorf("%d messages and %d stored parts, want 4 and none", records, parts)
+	}
+}
