@@ -50,6 +50,9 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	if err := refuseNeedlessSlot(ctx, a, cfg); err != nil {
 		return nil, err
 	}
+	if err := refuseOmittingSnapshot(ctx, a, cfg, opt); err != nil {
+		return nil, err
+	}
 	var ends []func(error)
 	ended := func(err error) {
 		for _, end := range ends {
@@ -105,7 +108,8 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 			noteInsertsOnly(ctx, s, result)
 			result.Older = 0 // Debezium has published them, or run takes its snapshot
 		}
-		result.Undecided = opt.OlderRows == setup.Ask && !opt.Switches && awaitsFirstDecision(ctx, s)
+		result.Undecided = opt.OlderRows == setup.Ask && !opt.Switches && awaitsFirstDecision(ctx, s) ||
+			s.Connector != nil && relayAsksAboutSnapshot(ctx, s)
 		return nil
 	})
 	return result, nil

@@ -185,9 +185,9 @@ func (r *Reader) ask(ctx context.Context, conn *pgx.Conn, mode string, left left
 		}
 		why += ": " + reason
 	}
-	if left.hasNoHistory() && !known {
-		// Without a history we do not know our own slot. One that was
-		// streamed from was made by a relay that had come to the stream.
+	if left.snapshot == checkpoint.SnapshotUnknown && !known {
+		// A relay without walpost's tables cannot recognize its own slot, so it goes by the slot's statistics.
+		// They also count a peek in SQL, so they prove nothing where a checkpoint could exist.
 		var used bool
 		err := pg.InquireRow(ctx, conn, "select exists (select from pg_stat_replication_slots where slot_name = $1 and total_txns > 0)", name).Scan(&used)
 		if err != nil {
@@ -227,13 +227,6 @@ type left struct {
 	snapshot               checkpoint.Snapshot
 	stored                 checkpoint.Snapshot // snapshot as the table has it, also in a row from a dump
 	forbidden              bool                // walpost's tables exist, and the role may not read them
-}
-
-// hasNoHistory reports whether relays may have run without leaving a record: walpost's tables are unusable, or no
-// relay has used them since they were added.
-func (l left) hasNoHistory() bool {
-	unclaimed := l.Checkpoint == nil || l.Epoch == 0
-	return l.snapshot == checkpoint.SnapshotUnknown || l.snapshot == checkpoint.SnapshotNone && unclaimed
 }
 
 // owesSnapshot reports whether a snapshot is noted as owed and is still wanted. snapshot.mode=no_data

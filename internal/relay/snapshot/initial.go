@@ -101,6 +101,9 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 		return nil, err
 	}
 	tables, unread, err := r.initialTables(ctx, conn)
+	if err == nil && r.mode() != modeNone {
+		err = r.Outbox.CheckSnapshot(ctx, conn)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -13,12 +13,9 @@ import (
 )
 
 // initialTables returns the tables that the initial snapshot reads. For those that it must not read, it returns a gap
-// without positions, or an error if no relay would report that gap. It refuses a snapshot that would omit other tables' rows.
+// without positions, or an error if no relay would report that gap.
 func (r *Reader) initialTables(ctx context.Context, conn *pgx.Conn) ([]*slot.Definition, *checkpoint.Gap, error) {
 	set, err := r.Outbox.Resolve(ctx, conn, tables.ForSnapshot)
-	if err == nil && r.mode() != modeNone {
-		err = r.Outbox.CheckSnapshot(ctx, conn)
-	}
 	refused := set.In(tables.Unfit, tables.Refused)
 	if err != nil || len(refused) == 0 {
 		return set.Readable(), nil, err
