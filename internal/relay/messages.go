@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"fmt"
 
 	"go.uber.org/zap"
 
@@ -76,6 +77,7 @@ func (p *pump) screenUnasked(c *decoder.Change, publish bool, err error) (bool, 
 		return publish, nil
 	}
 	cause := rowchange.TooLarge(c, nil)
+	cause.Table = fmt.Sprintf("(logical message %.100q)", c.Message.Prefix)
 	if p.large.isIncomplete(c) {
 		p.log.Warn("skipping an oversized logical message: the quarantine has no room for it", zap.Error(cause), zap.String("hint", unaskedHint))
 		return false, nil

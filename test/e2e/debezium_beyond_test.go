@@ -82,7 +82,7 @@ func TestSnapshotBeyondTheOutbox(t *testing.T) {
 	keys := o.withCustomers("snapshot.mode", "initial")
 	connector, worker := o.connectorFiles(keys)
 	const key = "snapshot.include.collection.list"
-	for command, code := range map[string]int{"check": 3, "init": 2, "run": 2} {
+	for command, code := range map[string]int{"check": 3, "init": 4, "run": 4} {
 		if said := o.withFiles(code, connector, worker, command); !strings.Contains(said, key) {
 			t.Errorf("%s does not name the key: %s", command, said)
 		}
@@ -113,7 +113,6 @@ func TestTwoRouters(t *testing.T) {
 	second := o.slot + "_2"
 	statement := manual.Read(t, "reference/debezium.md", "Two routers").Inline("pg_copy_logical_replication_slot")
 	o.exec(strings.ReplaceAll(statement, "SLOT", o.slot))
-	t.Cleanup(func() { testkit.Exec(t, o.dsn, `select pg_drop_replication_slot('`+second+`')`) })
 	var relays []*relay
 	for table, slot := range map[string]string{"out": o.slot, "invoices": second} {
 		connector, worker := o.connectorFiles(with("slot.name", slot, "table.include.list", "public."+table, "transforms.outbox.predicate", "p",

@@ -48,7 +48,7 @@ func TestOversizedMessages(t *testing.T) {
 	keys["message.prefix.exclude.list"] = "tool"
 	connector, worker = o.connectorFiles(keys)
 	r = o.runDebezium(connector, worker)
-	o.withFiles(0, connector, worker, "quarantine", "discard", id, "--reason", "another tool's", "--yes")
+	o.withFiles(0, connector, worker, "quarantine", "discard", id, "--reason", "another tool's")
 	emit("tool", forShare)
 	emit("orders", 1) // the restart must not block the prefix
 	o.awaitCount("message", 2)

@@ -47,7 +47,7 @@ func (b Beyond) CheckSnapshot(ctx context.Context, conn *pgx.Conn, outbox []slot
 		return nil
 	}
 	return &slot.Error{
-		Kind: slot.ErrTable,
+		Kind: slot.ErrUnfit,
 		Text: "the connector's snapshot includes the rows of " + words.FirstNames(slot.TableNames(omitted)) + ", but walpost's snapshot reads only outbox tables",
 		HintText: "if consumers need these rows, let Debezium finish its snapshot before walpost takes over; " +
 			"otherwise set snapshot.include.collection.list to the outbox tables (" + words.FirstNames(slot.TableNames(outbox)) + ")",
