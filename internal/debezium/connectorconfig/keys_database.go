@@ -42,7 +42,7 @@ func decideClass(r *reading, s *setting) verdict {
 	}
 	if class == "PostgresCdcSourceV2" {
 		return refused("Confluent Cloud's managed Debezium connector names its converters with keys of its own",
-			"set connector.class="+connectorClasses[0]+", and replace output.key.format and output.data.format with key.converter and value.converter: "+cloudConverters)
+			"set connector.class="+connectorClasses[0]+" and plugin.name=pgoutput, and replace output.key.format and output.data.format with key.converter and value.converter: "+cloudConverters)
 	}
 	return refused("walpost replaces only Debezium's PostgreSQL connector", "pass the configuration of a "+connectorClasses[0])
 }
