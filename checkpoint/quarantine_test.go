@@ -225,7 +225,7 @@ func TestMessagesInQuarantine(t *testing.T) {
 	}
 	position := func(commit pglogrepl.LSN) checkpoint.Position { return checkpoint.Position{Commit: commit, Ordinal: 1} }
 	q.same("positions", []checkpoint.Unpublished{{NoTable: true, At: position(16)}, {NoTable: true, At: position(32)}, {At: position(48)}, {At: position(64)}}, at)
-	for _, want := range []int64{2, 1} {
+	for _, want := range []int64{3, 2} { // a row without a table is an oversized message
 		summary, err := q.Store.Quarantine(t.Context())
 		must.OK(q, err)
 		q.same("messages", []int64{want, want}, []int64{summary.Messages, summary.MessageBytes})
