@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/protocol/offsetcommit"
@@ -18,7 +19,8 @@ type groupOffset struct {
 }
 
 // commitMark returns the metadata of the runner's commits, which names the consumer whose bookmarks
-// follow them. Kafka stores it, so it must not change. It is empty if the consumer has no bookmarks.
+// follow them. Kafka stores it, and the SQL function open_partition returns the same, so it must not change.
+// It is empty if the consumer has no bookmarks.
 func (o *Options) commitMark() string {
 	if o.Consumer.SharedName {
 		return ""
@@ -81,7 +83,8 @@ func (m *membership) fetchOffsets(ctx context.Context, assignments []*assignment
 		if p.Error != nil {
 			return nil, fmt.Errorf("fetch the group's offset for %s/%d: %w", a.topic, a.partition, p.Error)
 		}
-		offsets[a] = groupOffset{next: p.CommittedOffset, marked: p.Metadata != "" && p.Metadata == o.commitMark()}
+		metadata := strings.TrimSuffix(p.Metadata, "\x00") // confluent-kafka for Python commits a C string's terminator
+		offsets[a] = groupOffset{next: p.CommittedOffset, marked: metadata != "" && metadata == o.commitMark()}
 	}
 	return offsets, nil
 }

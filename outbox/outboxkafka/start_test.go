@@ -96,6 +96,23 @@ func TestResetWithTheMarkIsUndone(t *testing.T) {
 	r.check(6)
 }
 
+// TestTakeoverFromTheSQLFunctions restores the database of a consumer that committed with confluent-kafka for Python.
+func TestTakeoverFromTheSQLFunctions(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	r.publish(r.some(1, 6)...)
+	m := r.consumeTo(6, Options{})
+	r.restore(3)
+	const open = "select count(*) from open_partition($1, $1, $2, 0, 3, null, 0) where mark = $3"
+	if r.scalar(open, m.opt.Group, m.opt.Topics[0], m.opt.commitMark()) != 1 {
+		t.Fatal("open_partition returns another mark")
+	}
+	r.setOffsetsWith(m.opt.commitMark()+"\x00", 6)
+	r.publish(r.some(7, 7)...)
+	r.consumeTo(7, Options{})
+	r.check(7)
+}
+
 func TestPostdatedRecordIsNoLossInAFreshDatabase(t *testing.T) {
 	t.Parallel()
 	r := setup(t, 1)

@@ -1,4 +1,4 @@
--- The roles that may call receive_record may call the internal functions, retry_events and skip_event.
+-- The roles that may call receive_record may call the internal functions, and those that were added after it.
 do $$
 declare
   statement text;
@@ -7,7 +7,8 @@ begin
     select format('grant execute on function %s to %s', other.oid::regprocedure, case grantee when 0 then 'public' else grantee::regrole::text end)
       from pg_proc model join pg_proc other using (pronamespace, proowner, prokind), aclexplode(coalesce(model.proacl, acldefault('f', model.proowner)))
      where model.proname = 'receive_record' and model.prorettype = pg_typeof(null::{schema}walpost_event) and other.proacl is not null
-       and (starts_with(other.proname, 'walpost_') or other.proname in ('retry_events', 'skip_event'))
+       and (starts_with(other.proname, 'walpost_')
+            or other.proname in ('retry_events', 'skip_event', 'open_partition', 'receive_next', 'check_bookmark'))
   loop
     execute statement;
   end loop;

@@ -52,6 +52,19 @@ begin
   return reached;
 end $$;
 
+-- walpost_check_start refuses an event that would wait for version 1, if the group began its partition above offset 0.
+create or replace function {schema}walpost_check_start(e {schema}parked_events) returns void language plpgsql as $$
+begin
+  perform from {schema}consumer_starts where (consumer, topic, partition) = (e.consumer, e.topic, e.kafka_partition) and began_late;
+  if found then
+    raise sqlstate 'WP002' using
+      message = format('record at %s/%s offset %s: its aggregate begins with version %s, and the group began this partition above offset 0, '
+                       'so version 1 may never arrive', e.topic, e.kafka_partition, e.kafka_offset, e.aggregate_version),
+      hint = 'Set from_beginning to false to begin each aggregate at the first version that arrives, '
+             'or to true to park its events until version 1 arrives.';
+  end if;
+end $$;
+
 -- walpost_decide_versioned decides on an event with a version and a new id: apply, stale, parked, too_old or gap.
 create or replace function {schema}walpost_decide_versioned(e {schema}parked_events, parked_as text, replayed boolean, from_beginning boolean)
 returns text language plpgsql as $$
@@ -62,7 +75,10 @@ begin
     return case when reached >= e.aggregate_version then 'stale' else 'parked' end;
   end if;
   if reached is null then
-    if from_beginning and e.aggregate_version > 1 then
+    if from_beginning is not false and e.aggregate_version > 1 then
+      if from_beginning is null then
+        perform {schema}walpost_check_start(e);
+      end if;
       reached := {schema}walpost_lock_position(e, 0);
     elsif {schema}walpost_is_too_old(e, replayed) then
       return 'too_old';
@@ -99,7 +115,7 @@ declare
 begin
   select version into reached from {schema}consumer_positions
    where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
-  if coalesce(reached, case when from_beginning then 0 end) = e.aggregate_version - 1 then
+  if coalesce(reached, case when from_beginning is not false then 0 end) = e.aggregate_version - 1 then
     perform {schema}walpost_lock_position(e, 0);
     return case when parked_as is null then 'reused' else 'parked' end;
   end if;
