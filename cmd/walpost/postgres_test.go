@@ -37,6 +37,24 @@ func TestInitPrint(t *testing.T) {
 	}
 }
 
+func TestInitPrintMigration(t *testing.T) {
+	t.Parallel()
+	got := execute(t, nil, "init", "--print", "--migration", "--create-table", "--table", "sales.outbox", "--payload", "bytea")
+	if got.code != 0 || !strings.Contains(got.stdout, `create table "sales"."outbox"`) || !strings.Contains(got.stdout, "bytea not null") {
+		t.Errorf("the configured table is missing: %+v", got)
+	}
+	for _, unwanted := range []string{"begin;", "commit;", "publication \"", "replication_slot", "create table if not exists walpost."} {
+		if strings.Contains(got.stdout, unwanted) {
+			t.Errorf("the migration contains %q", unwanted)
+		}
+	}
+	for _, flags := range [][]string{{"--create-table"}, {"--print"}, {"--print", "--create-table", "--grant-writer", "shop"}} {
+		if got := execute(t, nil, append([]string{"init", "--migration"}, flags...)...); got.code != 2 || got.stdout != "" {
+			t.Errorf("with %q: got %+v, want a usage error", flags, got)
+		}
+	}
+}
+
 // A consumer's tables are printed on demand. Only the consumer makes them.
 func TestInitPrintConsumer(t *testing.T) {
 	t.Parallel()

@@ -32,8 +32,9 @@ type initFlags struct {
 	failover    bool
 	checkpoint  bool
 
-	wait  time.Duration
-	print bool
+	wait      time.Duration
+	print     bool
+	migration bool
 
 	relays, writers []string
 
@@ -72,6 +73,7 @@ blocks writes while it builds indexes: see docs/polling.md.`,
 	flags.BoolVar(&f.failover, "failover", true, "let standbys synchronize the slot (PostgreSQL 17 and later)")
 	flags.DurationVar(&f.wait, "wait", 30*time.Second, "how long slot creation may wait for open transactions")
 	flags.BoolVar(&f.print, "print", false, "print the SQL instead of running it; needs no connection")
+	flags.BoolVar(&f.migration, "migration", false, "with --print: print only the tables, for a migration tool")
 	flags.StringArrayVar(&f.relays, "grant-relay", nil, "grant this `role` what the relay needs, except REPLICATION; repeatable")
 	flags.StringArrayVar(&f.writers, "grant-writer", nil, "let this `role` write events; repeatable")
 	flags.BoolVar(&f.consumer, "consumer", false, "with --print: include a consumer's tables")
@@ -86,6 +88,10 @@ func runInit(a *command.App, cmd *cobra.Command, f initFlags) error {
 	if (f.consumer || f.consumerOnly) && !f.print {
 		return cli.UsageError("--consumer requires --print: a consumer's tables belong to its own database",
 			"add --print and run the SQL there, or call outbox.Migrate in the consumer")
+	}
+	if f.migration && (!f.print || !f.createTable && !f.consumerOnly || len(f.relays)+len(f.writers) > 0) {
+		return cli.UsageError("--migration requires --print with --create-table or --consumer-only, and prints no grants",
+			"see docs/recipes.md#migration-tools-and-test-databases")
 	}
 	if f.copy && f.original || (f.copy || f.original) && (f.print || !f.checkpoint) {
 		return cli.UsageError("--copy and --original cannot be used with each other, --print or --checkpoint=false", "see docs/high-availability.md")
@@ -140,6 +146,13 @@ func runInit(a *command.App, cmd *cobra.Command, f initFlags) error {
 	opt.CheckByTrigger = f.checks == "trigger"
 	if a.Connector != nil {
 		opt.ConnectorUser = a.Connector.Database.User
+	}
+	if f.migration {
+		sql, err := setup.MigrationScript(opt)
+		if err != nil {
+			return command.WithExitCode(err)
+		}
+		return printScript(a, sql, f.consumer)
 	}
 	if f.print {
 		sql, warnings, err := setup.Script(opt)

@@ -2,12 +2,10 @@ package setup
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -205,35 +203,4 @@ func (d Desired) rolesComment() string {
 		comment += "\nFor the grants, add --grant-relay ROLE and --grant-writer ROLE to this command."
 	}
 	return comment
-}
-
-// refuseForeignProcessedEventsSQL fails if processed_events is a service's own table, by the rule of outbox.Migrate.
-const refuseForeignProcessedEventsSQL = `do $walpost$ begin
-  if to_regclass('processed_events') is not null and (
-       select count(*) < 3 or to_regclass('consumer_positions') is null from pg_attribute
-        where attrelid = to_regclass('processed_events') and attname in ('consumer', 'event_id', 'processed_at')) then
-    raise duplicate_table using message = 'the table processed_events exists, but was not created by walpost',
-      hint = 'Rename the table, or run this script with only another schema in the search_path. '
-             'To carry its ids over, follow docs/reference/consumer-repairs.md before you start the consumer.';
-  end if;
-end $walpost$`
-
-// ConsumerScript returns the SQL that a consumer needs in its own database.
-func ConsumerScript() (string, error) {
-	statements, err := outbox.Statements(outbox.SchemaOptions{Parts: outbox.Consumption})
-	if err != nil {
-		return "", err
-	}
-	const heading = "The tables that let a consumer apply each event once. Run this script in the database\n" +
-		"that each consumer writes to, which need not be the outbox database."
-	const whyTimeout = "-- While this script waits for a lock, it blocks all consumers. If it times out, run it again.\n"
-	repeatable := slices.IndexFunc(statements, func(s string) bool { return strings.Contains(s, " if not exists ") })
-	return Print([]Step{
-		{comment: heading, sql: []string{"begin", whyTimeout + lockTimeoutSQL}},
-		{sql: []string{refuseForeignProcessedEventsSQL, noteConsumerRelationsSQL}},
-		{sql: []string{unlessSQL(findTableSQL("processed_events"), statements[:repeatable]...)}},
-		{comment: "The remaining statements also upgrade outdated objects.", sql: statements[repeatable:]},
-		{comment: "Default privileges must not open new tables and views to anonymous clients.", sql: []string{revokeOpenRoles(newConsumerRelationsSQL)}},
-		{sql: []string{"commit"}},
-	}), nil
 }

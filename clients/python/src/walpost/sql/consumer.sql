@@ -1,0 +1,1064 @@
+-- Generated from outbox/sql. Do not edit.
+-- The tables that let a consumer apply each event once, version 13. Run this script in the database
+-- that each consumer writes to, which need not be the outbox database. It is safe to run again.
+do $walpost_$ declare callers_timeout text := current_setting('lock_timeout'); begin
+-- A newer version's functions also serve older consumers.
+if exists (select from pg_proc join pg_class on relnamespace = pronamespace
+            where pg_class.oid = to_regclass('processed_events') and proname = 'walpost_version_14') then
+  return;
+end if;
+
+-- While this script waits for a lock, it blocks all consumers. If it times out, run it again.
+set local lock_timeout = '5s';
+
+do $walpost$ begin
+  if to_regclass('processed_events') is not null and (
+       select count(*) < 3 or to_regclass('consumer_positions') is null from pg_attribute
+        where attrelid = to_regclass('processed_events') and attname in ('consumer', 'event_id', 'processed_at')) then
+    raise duplicate_table using message = 'the table processed_events exists, but was not created by walpost',
+      hint = 'Rename the table, or run this script with only another schema in the search_path. '
+             'To carry its ids over, follow docs/reference/consumer-repairs.md before you start the consumer.';
+  end if;
+end $walpost$;
+do $walpost$ begin perform set_config('walpost.existing', array(
+  select oid from pg_class where relnamespace = (select oid from pg_namespace where nspname = current_schema())
+       and relname in ('processed_events', 'consumer_positions', 'parked_events', 'parked_events_seq_seq', 'consumer_floors',
+                       'consumer_starts', 'consumer_groups', 'consumer_health', 'consumer_failures'))::text, false); end $walpost$;
+
+do $walpost$ begin if not exists (select where to_regclass('processed_events') is not null) then
+create table processed_events (
+  consumer     text,
+  event_id     uuid,
+  processed_at timestamptz not null default clock_timestamp(),
+  primary key (consumer, event_id)
+);
+create index on processed_events using brin (processed_at);
+create table consumer_positions (
+  consumer       text,
+  aggregate_type text,
+  aggregate_id   text,
+  version        bigint not null,
+  updated_at     timestamptz not null default now(),
+  primary key (consumer, aggregate_type, aggregate_id)
+) with (fillfactor = 70);
+create table parked_events (
+  seq               bigint generated always as identity,
+  consumer          text,
+  event_id          uuid,
+  aggregate_type    text not null,
+  aggregate_id      text not null,
+  aggregate_version bigint,
+  event_type        text not null,
+  schema_version    integer not null,
+  occurred_at       timestamptz,
+  tenant_id         text,
+  traceparent       text,
+  tracestate        text,
+  topic             text not null,
+  kafka_partition   integer not null,
+  kafka_offset      bigint not null,
+  record_time       timestamptz,
+  key               bytea,
+  value             bytea,
+  headers           jsonb not null default '[]',
+  reason            text not null check (reason in ('gap', 'failed', 'crash', 'held', 'too_old')),
+  error             text not null default '',
+  attempts          integer not null default 0,
+  parked_at         timestamptz not null default now(),
+  resolved_at       timestamptz,
+  resolved_by       text,
+  resolution        text,
+  primary key (consumer, event_id)
+);
+create index on parked_events (consumer, aggregate_type, aggregate_id, aggregate_version, seq) where resolved_at is null;
+create table consumer_floors (
+  consumer text primary key,
+  floor    timestamptz not null
+);
+create table consumer_starts (
+  consumer     text,
+  topic        text,
+  partition    integer,
+  start_offset bigint not null,
+  log_offset   bigint not null,
+  tries        integer not null,
+  updated_at   timestamptz not null default now(),
+  primary key (consumer, topic, partition)
+) with (fillfactor = 50);
+end if; end $walpost$;
+
+-- The remaining statements also upgrade outdated objects.
+alter table parked_events add column if not exists next_attempt_at timestamptz not null default now() + interval '1 minute';
+create table if not exists consumer_groups (
+  consumer    text primary key,
+  kafka_group text not null,
+  since       timestamptz not null default now()
+);
+-- begun counts the attempts whose result is unknown.
+alter table parked_events add column if not exists begun integer not null default 0;
+-- The positions of aggregates whose events are older than the column positions may have been deleted.
+do $$ begin
+  lock table parked_events, consumer_floors in access exclusive mode; -- in the order of consumers
+  alter table consumer_floors add column positions timestamptz;
+  update consumer_floors set positions = floor;
+exception when duplicate_column then
+end $$;
+-- Version 4 exists with and without this column.
+alter table parked_events add column if not exists begun integer not null default 0;
+-- failing and failing_since identify the event whose handler fails, so that a restart does not reset its timer.
+alter table consumer_starts add column if not exists failing_since timestamptz, add column if not exists failing uuid;
+-- walpost_event is a row of receive_record and retry_parked.
+do $$ begin
+  create type walpost_event as (
+    outcome text, event_id uuid, event_type text, aggregate_type text, aggregate_id text, aggregate_version bigint, payload bytea,
+    schema_version integer, occurred_at timestamptz, tenant_id text, traceparent text, tracestate text,
+    header_names text[], header_values bytea[], topic text, key bytea, reason text
+  );
+exception when duplicate_object then
+end $$;
+create index if not exists parked_events_failed_idx on parked_events (consumer, next_attempt_at)
+ where resolved_at is null and reason = 'failed';
+-- next_offset is a copy of the group's offset, which outlives Kafka's. sample_offset and sample_checksum identify a record
+-- that was read, and so reveal a recreated topic. workers is the crash guard's state for concurrent handlers.
+alter table consumer_starts
+  add column if not exists next_offset bigint,
+  add column if not exists sample_offset bigint,
+  add column if not exists sample_checksum bigint,
+  add column if not exists workers jsonb;
+create index if not exists parked_events_arrival_idx on parked_events (consumer, aggregate_type, aggregate_id, seq)
+ where resolved_at is null;
+create index if not exists parked_events_waiting_idx on parked_events (consumer, next_attempt_at)
+ where resolved_at is null and reason in ('gap', 'held');
+create index if not exists parked_events_stale_idx on parked_events (consumer, resolved_at) where resolution = 'stale';
+-- This function is never called. It is created last, and so marks its version as complete.
+create or replace function walpost_version_12() returns void language sql as '';
+-- first_offset and first_checksum identify the first record that a consumer read, if it began after the partition's start.
+-- It rewinds no further, because it cannot deduplicate the earlier records.
+alter table consumer_starts
+  add column if not exists first_offset bigint,
+  add column if not exists first_checksum bigint;
+-- walpost_valid_utf8 replaces the bytes that are not UTF-8 with U+FFFD: each byte, or each run of them.
+-- Like all functions whose names begin with walpost_, it is a step of receive_record and its companions.
+create or replace function walpost_valid_utf8(bytes bytea, each_byte boolean) returns bytea language sql strict as $$
+  select decode(coalesce(string_agg(case when valid then hex else 'efbfbd' end, '' order by n), ''), 'hex')
+    from (select n, hex, valid, lag(valid, 1, true) over (order by n) as follows_valid
+            from regexp_matches(encode(bytes, 'hex'),
+                   '(?:c[2-9a-f]|d.)[89ab].'
+                   '|(?:e0[ab]|ed[89]|e[1-9abcef][89ab]).[89ab].'
+                   '|(?:f0[9ab]|f[123][89ab]|f48).[89ab].[89ab].'
+                   '|..', 'g') with ordinality as matches (m, n),
+                 lateral (select m[1] as hex, m[1] !~ '^[89a-f].$' as valid) as token) as tokens
+   where valid or each_byte or follows_valid
+$$;
+-- walpost_text converts any bytes to text. It drops NUL bytes, and replaces what is not UTF-8.
+create or replace function walpost_text(bytes bytea) returns text language plpgsql strict as $$
+begin
+  return convert_from(bytes, 'UTF8');
+exception
+  when character_not_in_repertoire then
+    bytes := decode(replace(replace(encode(bytes, 'escape'), '\\', '\134'), '\000', ''), 'escape');
+    return walpost_text(walpost_valid_utf8(bytes, each_byte => false));
+  when untranslatable_character then -- the database's encoding lacks a character
+    return encode(bytes, 'escape');
+end $$;
+-- walpost_key converts a name to text that fits into an index, or else returns the hash of the name's source.
+create or replace function walpost_key(name bytea, source bytea, longest integer) returns text language plpgsql strict as $$
+begin
+  if length(name) <= longest then
+    begin
+      return convert_from(name, 'UTF8');
+    exception when data_exception then -- the name is not text
+    end;
+  end if;
+  return 'sha256:' || encode(sha256(source), 'hex');
+end $$;
+-- walpost_json_string decodes a JSON string, also one with NULs or lone surrogates, which PostgreSQL refuses.
+-- It returns null for invalid JSON.
+create or replace function walpost_json_string(quoted bytea) returns bytea language plpgsql strict as $$
+declare
+  literal text;
+begin
+  if encode(quoted, 'escape') ~ '^"[^"\\\x01-\x1f]*"$' then -- ASCII without escapes
+    return substr(quoted, 2, length(quoted) - 2);
+  end if;
+  literal := convert_from(walpost_valid_utf8(quoted, each_byte => true), 'UTF8')::json::text;
+  literal := replace(literal, '\\', '\u005c'); -- every remaining backslash begins an escape
+  -- Surrogate pairs are spelled with \U while the lone surrogates are replaced.
+  literal := regexp_replace(literal, '\\u(d[89ab]..)\\u(d[c-f]..)', '\\U\1\\U\2', 'gi');
+  literal := replace(regexp_replace(literal, '\\u[dD][89a-fA-F]..', '\\ufffd', 'g'), '\U', '\u');
+  return (select string_agg(convert_to(part, 'UTF8'), '\x00'::bytea order by n)
+            from json_array_elements_text(('[' || replace(literal, '\u0000', '","') || ']')::json) with ordinality as parts (part, n));
+exception when data_exception or feature_not_supported then
+  return null;
+end $$;
+-- walpost_json_payload returns the payload of {"schema": ..., "payload": ...} as it is spelled, and null for anything else.
+create or replace function walpost_json_payload(envelope bytea) returns bytea language plpgsql strict as $$
+declare
+  masked text;
+begin
+  -- PostgreSQL's parser refuses some bytes and \u escapes, so they pass through it as % and three octal digits.
+  masked := translate(replace(encode(envelope, 'escape'), '%', '\045'), '\', '%');
+  masked := replace(replace(masked, '%%', '\'), '\\', '%134%134');
+  masked := regexp_replace(masked, '\\(?=u[0-9a-fA-F]{4})', '%134', 'g');
+  if strpos(masked, '%000') > 0 or array(select distinct json_object_keys(masked::json) order by 1) <> '{payload,schema}' then
+    return null;
+  end if;
+  masked := masked::json -> 'payload';
+  return decode(translate(replace(masked, '\', '%134'), '%', '\'), 'escape');
+exception when data_exception or program_limit_exceeded then
+  return null;
+end $$;
+-- walpost_unwrap takes a key or a header out of the JSON that a converter made of it. Other bytes are returned as they are.
+create or replace function walpost_unwrap(bytes bytea) returns bytea language plpgsql strict as $$
+declare
+  payload bytea;
+begin
+  if substr(bytes, 1, 1) = '{' then
+    payload := walpost_json_payload(bytes);
+    bytes := case when payload = 'null' then '' else coalesce(payload, bytes) end;
+  end if;
+  if substr(bytes, 1, 1) = '"' then
+    return coalesce(walpost_json_string(bytes), bytes);
+  end if;
+  return bytes;
+end $$;
+-- walpost_header returns the first header with a value, trying the aliases in order. An empty value counts, and yields null.
+create or replace function walpost_header(header_names text[], header_values bytea[], aliases text[])
+returns bytea language plpgsql strict as $$
+declare
+  name text;
+  i    integer;
+begin
+  foreach name in array aliases loop
+    continue when name <> all (header_names);
+    foreach i in array array_positions(header_names, name) loop
+      if header_values[i] is not null then
+        return nullif(walpost_unwrap(header_values[i]), '');
+      end if;
+    end loop;
+  end loop;
+  return null;
+end $$;
+-- walpost_number reads a decimal number within the bounds, and returns null for anything else.
+create or replace function walpost_number(bytes bytea, lowest bigint, highest bigint) returns bigint language plpgsql strict as $$
+declare
+  digits text := encode(bytes, 'escape');
+begin
+  if digits !~ '^\+?[0-9]+$' or length(ltrim(digits, '+0')) > 19 then
+    return null;
+  end if;
+  return case when digits::numeric between lowest and highest then digits::bigint end;
+end $$;
+-- walpost_time reads RFC 3339, PostgreSQL's own format, or Debezium's microseconds, and returns null for anything else.
+-- A plain cast would also accept words such as "now", and depend on the session's time zone.
+create or replace function walpost_time(bytes bytea) returns timestamptz language plpgsql strict as $$
+declare
+  spelled text := encode(bytes, 'escape');
+  part    text[];
+  clock   timestamp;
+  shift   interval;
+  micros  bigint;
+begin
+  -- The relay's own spellings need no captures, which are slow.
+  if spelled ~ '^2\d{3}-\d\d-\d\d[T ](?:[01]\d|2[0-3]):\d\d:[0-5]\d(?:\.\d{1,6})?(?:Z|\+00)$' and spelled not like '%T%+00' then
+    return spelled::timestamptz;
+  end if;
+  part := regexp_match(spelled, '^(\d{4})-(\d\d)-(\d\d)(?:T| +)((?:[01]?\d|2[0-3]):[0-5]\d:[0-5]\d)(?:[.,](\d+))?'
+                                '(?:Z|([+-])([01]\d|2[0-4])(?::([0-5]\d|60))?(?::([0-5]\d|60))?)$');
+  if part is null or spelled ~ 'T.*[+-]..(:..:..)?$' then -- an offset of RFC 3339 has hours and minutes
+    micros := walpost_number(bytes, 1000000000000001, 99999999999999999);
+    return to_timestamp(micros / 1000000) + micros % 1000000 * interval '1 microsecond';
+  end if;
+  clock := make_date(coalesce(nullif(part[1]::integer, 0), -1), part[2]::integer, part[3]::integer)
+           + concat(part[4], '.' || left(part[5], 6))::time;
+  shift := concat('0', part[7], ' hours 0', part[8], ' minutes 0', part[9], ' seconds');
+  clock := case part[6] when '-' then clock + shift else clock - shift end;
+  return nullif(clock, '0001-01-01') at time zone 'UTC';
+exception when data_exception then -- a day that the month lacks
+  return null;
+end $$;
+-- walpost_uuid reads a UUID: plain, without hyphens, in brackets or as a URN. It returns null for anything else.
+create or replace function walpost_uuid(bytes bytea) returns uuid language plpgsql strict as $$
+declare
+  spelled text := encode(case length(bytes) when 38 then substr(bytes, 2, 36) else bytes end, 'escape');
+begin
+  if length(bytes) = 45 and lower(spelled collate "C") like 'urn:uuid:%' then
+    spelled := substr(spelled, 10);
+  end if;
+  if spelled like '________-____-____-____-____________' then
+    spelled := replace(spelled, '-', '');
+  end if;
+  if length(spelled) <> 32 or spelled ~ '[^0-9a-fA-F]' then
+    return null;
+  end if;
+  return case spelled when repeat('0', 32) then repeat('f', 32) else spelled end::uuid; -- in Go, the nil UUID means no id
+end $$;
+-- walpost_hashed_id returns the UUID of version 8 that stands for an id that is not a UUID.
+create or replace function walpost_hashed_id(aggregate_type text, aggregate_id text, id bytea) returns uuid language plpgsql strict as $$
+declare
+  part  bytea;
+  parts bytea := '';
+  hash  bytea;
+begin
+  foreach part in array array[convert_to(aggregate_type, 'UTF8'), convert_to(aggregate_id, 'UTF8'), id] loop
+    parts := parts || int4send(length(part)) || part;
+  end loop;
+  hash := substr(sha256(parts), 1, 16);
+  hash := set_byte(hash, 6, (get_byte(hash, 6) & 15) | 128);
+  hash := set_byte(hash, 8, (get_byte(hash, 8) & 63) | 128);
+  return encode(hash, 'hex')::uuid;
+end $$;
+-- walpost_read_record reads a record as outbox.Parse does in Go. The row lacks the headers, which walpost_park adds.
+create or replace function walpost_read_record(
+  consumer text, topic text, partition integer, "offset" bigint, key bytea, value bytea,
+  names text[], contents bytea[], record_time timestamptz, any_id boolean
+) returns parked_events language plpgsql as $$
+declare
+  e       parked_events;
+  id      bytea := walpost_header(names, contents, '{id}');
+  kind    bytea := walpost_header(names, contents, '{aggregate_type,aggregateType,aggregatetype}');
+  version bytea := walpost_header(names, contents, '{aggregate_version,aggregateVersion,aggregateversion}');
+  layout  bytea := walpost_header(names, contents, '{schema_version,schemaVersion,schemaversion}');
+  fault   text;
+begin
+  if kind is null then
+    kind := convert_to(regexp_replace(topic, '^.*?outbox\.event\.(?=.)', ''), 'UTF8');
+  end if;
+  e.consumer := consumer;
+  e.topic := topic;
+  e.kafka_partition := partition;
+  e.kafka_offset := "offset";
+  e.key := key;
+  e.value := value;
+  e.record_time := case when isfinite(record_time) then record_time end;
+  e.aggregate_type := walpost_key(kind, kind, 255);
+  e.aggregate_id := coalesce(walpost_key(walpost_unwrap(key), key, 2048), '');
+  e.aggregate_version := case when e.aggregate_id <> '' then walpost_number(version, 1, 9223372036854775807) end;
+  e.schema_version := coalesce(walpost_number(layout, 1, 2147483647), 1);
+  e.occurred_at := walpost_time(walpost_header(names, contents, '{occurred_at,occurredAt,occurredat}'));
+  e.event_type := coalesce(walpost_text(
+    walpost_header(names, contents, '{event_type,eventType,eventtype,type,ce_type,event-type}')), '');
+  e.tenant_id := nullif(walpost_text(walpost_header(names, contents, '{tenant_id,tenantId,tenant}')), '');
+  e.traceparent := nullif(walpost_text(walpost_header(names, contents, '{traceparent}')), '');
+  e.tracestate := nullif(walpost_text(walpost_header(names, contents, '{tracestate}')), '');
+  e.event_id := walpost_uuid(id);
+  if e.event_id is null and any_id then
+    e.event_id := walpost_hashed_id(e.aggregate_type, e.aggregate_id, id);
+  end if;
+  if topic is null or partition is null or "offset" is null then
+    fault := 'its place is incomplete. Pass its topic, partition and offset';
+  elsif array_dims(names) is distinct from array_dims(contents) then
+    fault := 'header_names and header_values differ in length. Pass one value, or null, for each name';
+  elsif id is null then
+    fault := 'it has no id header, so it is not an event. Consume only outbox topics, or move the group''s offset past this record';
+  elsif e.event_id is null then
+    fault := format('its id "%s" is not a UUID. Pass any_id => true to accept such ids', encode(substr(id, 1, 60), 'escape'));
+  else
+    return e;
+  end if;
+  raise invalid_parameter_value using message = format('record at %s/%s offset %s: %s', topic, partition, "offset", fault);
+end $$;
+-- walpost_result returns the row that the caller gets for an event.
+create or replace function walpost_result(outcome text, e parked_events, header_names text[], header_values bytea[])
+returns walpost_event language plpgsql as $$
+begin
+  return row(outcome, e.event_id, e.event_type, e.aggregate_type, e.aggregate_id, e.aggregate_version, e.value,
+    e.schema_version, e.occurred_at, e.tenant_id, e.traceparent, e.tracestate,
+    coalesce(header_names, '{}'), coalesce(header_values, '{}'), e.topic, e.key,
+    case outcome when 'gap' then e.reason end)::walpost_event;
+end $$;
+-- walpost_check_call refuses an invalid consumer name, and an isolation level that hides what other instances commit.
+create or replace function walpost_check_call(consumer text) returns void language plpgsql as $$
+begin
+  if consumer is null or btrim(consumer) = '' or octet_length(consumer) > 255 then
+    raise invalid_parameter_value using message = 'the consumer''s name must have 1 to 255 bytes';
+  end if;
+  if current_setting('transaction_isolation') <> 'read committed' then
+    raise feature_not_supported using message = 'the consumer''s functions need the isolation level read committed';
+  end if;
+end $$;
+-- walpost_is_too_old is true if a sweep may have deleted the row that would show the event as applied.
+create or replace function walpost_is_too_old(e parked_events, replayed boolean) returns boolean language plpgsql as $$
+declare
+  bound timestamptz;
+begin
+  select case when e.aggregate_version is null then floor else positions end into bound
+    from consumer_floors where consumer = e.consumer;
+  if bound is null then
+    return false;
+  elsif substr(e.event_id::text, 15, 1) = '7' then -- the id begins with its time in milliseconds
+    return to_timestamp(('x' || replace(left(e.event_id::text, 13), '-', ''))::bit(48)::bigint / 1000.0) < bound;
+  end if;
+  return coalesce(e.occurred_at, case when not replayed then e.record_time end, '-infinity') < bound;
+end $$;
+-- walpost_lock_position locks the position of the event's aggregate, and returns its version.
+-- An aggregate without a position gets the initial one, unless that is null.
+create or replace function walpost_lock_position(e parked_events, initial bigint) returns bigint language plpgsql as $$
+declare
+  reached bigint;
+begin
+  if initial is null then
+    select version into reached from consumer_positions
+     where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) for update;
+  else
+    insert into consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
+    values (e.consumer, e.aggregate_type, e.aggregate_id, initial)
+    on conflict (consumer, aggregate_type, aggregate_id) do update set version = p.version
+    returning version into reached;
+  end if;
+  return reached;
+end $$;
+-- walpost_decide_versioned decides on an event with a version and a new id: apply, stale, parked, too_old or gap.
+create or replace function walpost_decide_versioned(e parked_events, parked_as text, replayed boolean, from_beginning boolean)
+returns text language plpgsql as $$
+declare
+  reached bigint := walpost_lock_position(e, null);
+begin
+  if parked_as <> 'gap' then
+    return case when reached >= e.aggregate_version then 'stale' else 'parked' end;
+  end if;
+  if reached is null then
+    if from_beginning and e.aggregate_version > 1 then
+      reached := walpost_lock_position(e, 0);
+    elsif walpost_is_too_old(e, replayed) then
+      return 'too_old';
+    else
+      reached := walpost_lock_position(e, e.aggregate_version - 1);
+    end if;
+  end if;
+  return case when reached >= e.aggregate_version then 'stale' when reached = e.aggregate_version - 1 then 'apply' else 'gap' end;
+end $$;
+-- walpost_decide_unversioned decides on an event without a version and with a new id: apply, parked, too_old or held.
+create or replace function walpost_decide_unversioned(e parked_events, parked_as text, replayed boolean)
+returns text language plpgsql as $$
+begin
+  if parked_as is not null then
+    return 'parked';
+  elsif walpost_is_too_old(e, replayed) then
+    return 'too_old';
+  elsif e.aggregate_id = '' then
+    return 'apply';
+  end if;
+  perform from parked_events -- the lock waits for an instance that is releasing the aggregate
+   where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+     and resolved_at is null and reason <> 'too_old' order by aggregate_version, seq limit 1 for share;
+  return case when found then 'held' else 'apply' end;
+end $$;
+-- walpost_decide_known decides on an event whose id was applied: duplicate, parked or reused.
+-- If its version is the aggregate's next, then another event had the id.
+create or replace function walpost_decide_known(e parked_events, parked_as text, from_beginning boolean)
+returns text language plpgsql as $$
+declare
+  reached bigint;
+begin
+  select version into reached from consumer_positions
+   where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
+  if coalesce(reached, case when from_beginning then 0 end) = e.aggregate_version - 1 then
+    perform walpost_lock_position(e, 0);
+    return case when parked_as is null then 'reused' else 'parked' end;
+  end if;
+  return 'duplicate';
+end $$;
+-- walpost_decide decides on a delivered event, and records its id if the verdict is apply. parked_as is the reason for
+-- which the event is parked already. The order of the locks is: the parked row, the id, the position.
+create or replace function walpost_decide(
+  e parked_events, header_names text[], from_beginning boolean, out verdict text, out parked_as text
+) language plpgsql as $$
+declare
+  replayed boolean := header_names @> '{walpost-replay}';
+  is_new   boolean;
+begin
+  perform from parked_events where consumer = e.consumer and event_id = e.event_id for update;
+  insert into processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
+  is_new := found;
+  -- The insert has waited for any other instance with this event, which may have parked it.
+  select case when resolved_at is null then reason end into parked_as
+    from parked_events where consumer = e.consumer and event_id = e.event_id;
+  if not is_new then
+    verdict := walpost_decide_known(e, parked_as, from_beginning);
+  elsif e.aggregate_version is null then
+    verdict := walpost_decide_unversioned(e, parked_as, replayed);
+  else
+    verdict := walpost_decide_versioned(e, parked_as, replayed, from_beginning);
+  end if;
+  if is_new and verdict <> 'apply' then
+    delete from processed_events where consumer = e.consumer and event_id = e.event_id;
+  end if;
+end $$;
+-- walpost_park stores an event for e.reason, unless it is parked already.
+create or replace function walpost_park(e parked_events, header_names text[], header_values bytea[])
+returns void language plpgsql as $$
+begin
+  delete from parked_events -- a decision on an old event stands when the event is replayed
+   where consumer = e.consumer and event_id = e.event_id and resolved_at is not null and (e.reason <> 'too_old' or resolution = 'stale');
+  select jsonb_agg(jsonb_build_object('k', name, 'v', replace(encode(content, 'base64'), chr(10), '')) order by n) into e.headers
+    from unnest(header_names, header_values) with ordinality as header (name, content, n);
+  insert into parked_events (consumer, event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
+    occurred_at, tenant_id, traceparent, tracestate, topic, kafka_partition, kafka_offset, record_time, key, value, headers,
+    reason, error, next_attempt_at)
+  values (e.consumer, e.event_id, e.aggregate_type, e.aggregate_id, e.aggregate_version, e.event_type, e.schema_version,
+    e.occurred_at, e.tenant_id, e.traceparent, e.tracestate, e.topic, e.kafka_partition, e.kafka_offset, e.record_time, e.key, e.value, e.headers,
+    e.reason, coalesce(e.error, ''), coalesce(e.next_attempt_at, now() + interval '1 minute'))
+  on conflict do nothing;
+end $$;
+-- walpost_resolve records the outcome of a parked event.
+create or replace function walpost_resolve(e parked_events, outcome text) returns void language plpgsql as $$
+begin
+  update parked_events
+     set resolved_at = now(), resolved_by = session_user, resolution = case outcome when 'apply' then 'applied' else outcome end
+   where consumer = e.consumer and event_id = e.event_id;
+end $$;
+-- walpost_keep_stale stores a stale event as a resolved row, unless it has a row or a sweep may have deleted its id.
+create or replace function walpost_keep_stale(e parked_events, header_names text[], header_values bytea[])
+returns void language plpgsql as $$
+declare
+  by_id parked_events := e;
+begin
+  by_id.aggregate_version := null; -- selects the floor of the ids
+  if walpost_is_too_old(by_id, header_names @> '{walpost-replay}')
+     or exists (select from parked_events where consumer = e.consumer and event_id = e.event_id) then
+    return;
+  end if;
+  e.reason := 'gap';
+  perform walpost_park(e, header_names, header_values);
+  perform walpost_resolve(e, 'stale');
+end $$;
+-- receive_record returns a record's event, and then the parked events that it releases. A tombstone without an id has no row.
+-- The caller applies the rows whose outcome is apply, in order and in the same transaction.
+-- A session keeps its plans, so a sequential scan that was chosen for a nearly empty table would later read every parked event.
+create or replace function receive_record(
+  consumer text, topic text, partition integer, "offset" bigint, key bytea, value bytea,
+  header_names text[], header_values bytea[], record_time timestamptz,
+  from_beginning boolean default true, any_id boolean default false
+) returns setof walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
+declare
+  e        parked_events;
+  decision record;
+begin
+  perform walpost_check_call(consumer);
+  if key is not null and value is null and array_dims(header_names) is not distinct from array_dims(header_values)
+     and walpost_header(header_names, header_values, '{id}') is null then
+    return;
+  end if;
+  e := walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
+  decision := walpost_decide(e, header_names, from_beginning);
+  if decision.verdict = 'apply' and e.aggregate_version is not null then
+    update consumer_positions p set version = e.aggregate_version, updated_at = now()
+     where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
+  end if;
+  if decision.verdict in ('apply', 'stale', 'duplicate') then
+    if decision.parked_as is not null and decision.verdict <> 'duplicate' then
+      perform walpost_resolve(e, decision.verdict);
+    elsif decision.verdict = 'stale' then
+      perform walpost_keep_stale(e, header_names, header_values);
+    end if;
+    return next walpost_result(decision.verdict, e, header_names, header_values);
+  else
+    e.reason := coalesce(decision.parked_as, decision.verdict);
+    if decision.verdict = 'reused' then
+      e.reason := 'failed';
+      e.error := 'another event had this id, and was applied';
+      e.next_attempt_at := 'infinity';
+    end if;
+    perform walpost_park(e, header_names, header_values);
+    return next walpost_result('gap', e, header_names, header_values);
+  end if;
+  perform from parked_events p
+   where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and p.resolved_at is null
+   order by p.aggregate_version, p.seq limit 1;
+  if found then
+    if e.reason is null then -- an event that is parked unblocks nothing
+      perform pg_advisory_xact_lock_shared(walpost_postpone_lock(consumer));
+    end if;
+    return query select * from walpost_release(e, retrying => false);
+  end if;
+end $$;
+-- park_record records that the handler failed on an event, and schedules the next attempt. The caller has rolled back, and
+-- afterwards repeats its call of receive_record or retry_parked. The record is needed only for an event that is not parked yet.
+create or replace function park_record(
+  consumer text, event_id uuid, why text,
+  topic text default null, partition integer default null, "offset" bigint default null, key bytea default null, value bytea default null,
+  header_names text[] default null, header_values bytea[] default null, record_time timestamptz default null,
+  from_beginning boolean default true, any_id boolean default false
+) returns void language plpgsql set jit = off set enable_seqscan = off as $$
+#variable_conflict use_variable
+declare
+  e parked_events;
+begin
+  perform walpost_check_call(consumer);
+  if exists (select from processed_events p
+              where p.consumer = consumer and p.event_id = event_id and p.xmin = pg_current_xact_id_if_assigned()::xid) then
+    raise invalid_transaction_state using message = format('this transaction records event %s as applied. Roll it back first', event_id);
+  end if;
+  if topic is not null then
+    e := walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
+  end if;
+  if e.event_id = event_id then
+    if (walpost_decide(e, header_names, from_beginning)).verdict in ('apply', 'gap', 'held') then
+      delete from processed_events p where p.consumer = consumer and p.event_id = event_id;
+      e.reason := 'failed';
+      perform walpost_park(e, header_names, header_values);
+    end if;
+  elsif not exists (select from parked_events p where p.consumer = consumer and p.event_id = event_id) then
+    raise no_data_found using message = format('consumer %s has not parked event %s. Pass the event''s record too', consumer, event_id);
+  end if;
+  update parked_events p -- finds no row if another instance has applied the event meanwhile
+     set reason = 'failed', error = left(coalesce(why, ''), 2000), attempts = p.attempts + 1, begun = 0,
+         next_attempt_at = now() + least(greatest(now() - p.parked_at, interval '1 minute'), interval '1 hour')
+   where p.consumer = consumer and p.event_id = event_id and p.reason in ('gap', 'held', 'failed')
+     and (p.resolved_at is null) is true; -- rules out the partial indexes, which look empty while the statistics are stale
+end $$;
+-- walpost_lock_next locks the next parked event of e's aggregate, or returns null if that is not ready or another instance has it.
+-- An event without a version follows all that were parked before it; the others follow only lower versions.
+-- from_seq and from_version skip the events of either kind that this transaction has released.
+create or replace function walpost_lock_next(e parked_events, retrying boolean, from_seq bigint, from_version bigint)
+returns parked_events language plpgsql as $$
+declare
+  candidates uuid[];
+  candidate  uuid;
+  head       parked_events;
+begin
+  if e.aggregate_id = '' then -- events without a key do not wait for each other
+    candidates := array[e.event_id];
+  else
+    with waiting as not materialized (
+      select event_id, aggregate_version, seq from parked_events
+       where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+         and resolved_at is null and reason <> 'too_old'
+    ), unversioned as (
+      select * from waiting where aggregate_version is null and seq >= from_seq order by aggregate_version, seq limit 1
+    )
+    select array[
+      (select event_id from unversioned where seq = (select seq from waiting where seq >= from_seq order by seq limit 1)),
+      (select event_id from waiting where aggregate_version >= from_version order by aggregate_version, seq limit 1)
+    ] into candidates;
+  end if;
+  foreach candidate in array array_remove(candidates, null) loop
+    select * into head from parked_events where consumer = e.consumer and event_id = candidate for update skip locked;
+    if head.resolved_at is null and (head.reason in ('gap', 'held') or retrying and head.reason = 'failed' and head.next_attempt_at <= now()) then
+      return head;
+    end if;
+  end loop;
+  return null;
+end $$;
+-- walpost_decide_parked decides on an aggregate's next parked event: apply, duplicate, stale, or gap if it must go on waiting.
+-- It records the id of an event that is to be applied.
+create or replace function walpost_decide_parked(e parked_events, reached bigint) returns text language plpgsql as $$
+begin
+  if reached < e.aggregate_version - 1 then
+    return 'gap';
+  elsif reached >= e.aggregate_version then
+    perform from processed_events where consumer = e.consumer and event_id = e.event_id;
+    return case when found then 'duplicate' else 'stale' end;
+  end if;
+  insert into processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
+  if found then
+    return 'apply';
+  elsif e.aggregate_version is null then
+    return 'duplicate';
+  end if;
+  return case e.reason when 'gap' then 'apply' else 'gap' end; -- a reused id waits until continue_at sets the reason gap
+end $$;
+-- walpost_release resolves and returns the parked events of e's aggregate in order, as far as they are ready.
+-- The caller holds them in memory and applies them in one transaction, so after 1000 events or 16 MiB the rest is left to later calls.
+create or replace function walpost_release(e parked_events, retrying boolean)
+returns setof walpost_event language plpgsql as $$
+declare
+  head         parked_events;
+  outcome      text;
+  reached      bigint;
+  from_seq     bigint := 0;
+  from_version bigint := 0;
+  released     integer := 0;
+  bytes        bigint := 0;
+begin
+  loop
+    head := walpost_lock_next(e, retrying, from_seq, from_version);
+    exit when head.event_id is null;
+    if released = 1000 or bytes >= 16 * 1024 * 1024 then
+      update parked_events set next_attempt_at = now() where consumer = e.consumer and event_id = head.event_id;
+      exit;
+    end if;
+    released := released + 1;
+    bytes := bytes + coalesce(octet_length(head.key), 0) + coalesce(octet_length(head.value), 0) + octet_length(head.headers::text);
+    if head.aggregate_version is null then
+      from_seq := head.seq;
+    else
+      from_version := head.aggregate_version;
+      reached := coalesce(reached, walpost_lock_position(e, null), walpost_lock_position(e, from_version - 1));
+    end if;
+    outcome := walpost_decide_parked(head, reached);
+    exit when outcome = 'gap';
+    reached := greatest(reached, head.aggregate_version);
+    perform walpost_resolve(head, outcome);
+    return next (select walpost_result(outcome, head, array_agg(h->>'k' order by n), array_agg(decode(h->>'v', 'base64') order by n))
+                   from jsonb_array_elements(head.headers) with ordinality as header (h, n));
+  end loop;
+  update consumer_positions set version = reached, updated_at = now()
+   where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and version < reached;
+end $$;
+-- walpost_due lists the parked events whose next attempt is due, and whether a missing version or an earlier event blocks them.
+-- The planner inlines it. "offset 0" keeps each subquery a lookup of one row.
+create or replace function walpost_due(for_consumer text, ignore_versions boolean)
+returns table (event_id uuid, aggregate_type text, aggregate_id text, reason text, next_attempt_at timestamptz, blocked boolean)
+language sql stable as $$
+  select e.event_id, e.aggregate_type, e.aggregate_id, e.reason, e.next_attempt_at,
+         case when e.aggregate_version is null or ignore_versions then e.aggregate_id <> '' and exists (
+           select from parked_events o
+            where (o.consumer, o.aggregate_type, o.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+              and o.resolved_at is null and o.reason <> 'too_old' and o.seq < e.seq offset 0)
+         else exists (
+           select from consumer_positions p
+            where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+              and p.version < e.aggregate_version - 1 offset 0)
+         end
+    from parked_events e
+   where e.consumer = for_consumer and e.resolved_at is null and e.next_attempt_at <= now()
+$$;
+-- walpost_postpone_lock returns the key of the advisory lock that walpost_postpone_blocked holds. A transaction that unblocks
+-- events shares it. Otherwise that transaction could skip an event's locked row, and leave it postponed although it is ready.
+create or replace function walpost_postpone_lock(consumer text) returns bigint language sql immutable as $$
+  select hashtextextended('walpost.postpone.' || consumer, 0)
+$$;
+-- walpost_postpone_blocked hides blocked events from the retry timer for up to an hour, so that an idle retry stays cheap.
+-- Whatever unblocks an event also releases it or makes it due. Manual updates rely on
+-- the timer instead, so a short queue is left alone.
+create or replace function walpost_postpone_blocked(consumer text, ignore_versions boolean) returns void language plpgsql
+set jit = off set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off as $$
+#variable_conflict use_variable
+declare
+  short_queue constant integer := 100;
+  batch       constant integer := 5000;
+  seen        record;
+begin
+  perform from walpost_due(consumer, ignore_versions)
+   where reason in ('gap', 'held') order by next_attempt_at offset short_queue limit 1;
+  if not found or not pg_try_advisory_xact_lock(walpost_postpone_lock(consumer)) then
+    return;
+  end if;
+  for seen in
+    select event_id, next_attempt_at from walpost_due(consumer, ignore_versions)
+     where reason in ('gap', 'held') and blocked order by next_attempt_at limit batch
+  loop
+    perform from parked_events p -- continue_at may have changed the row meanwhile
+     where p.consumer = consumer and p.event_id = seen.event_id and p.next_attempt_at = seen.next_attempt_at for update skip locked;
+    continue when not found;
+    update parked_events p
+       set next_attempt_at = now() + least(greatest(now() - p.parked_at, interval '1 minute'), interval '1 hour')
+     where p.consumer = consumer and p.event_id = seen.event_id;
+  end loop;
+end $$;
+-- retry_parked returns the events of one aggregate that is due, as rows of receive_record, or no rows if none is due.
+-- Its query finds candidates, and walpost_release decides. The loop usually ends at its first row, so the settings
+-- keep the planner from preparing to read all rows. Of the waiting events, those that a repair has just made due come first.
+create or replace function retry_parked(consumer text) returns setof walpost_event language plpgsql rows 1
+set jit = off set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off as $$
+declare
+  e parked_events;
+begin
+  perform walpost_check_call(consumer);
+  e.consumer := consumer;
+  for e.aggregate_type, e.aggregate_id, e.event_id in
+    (select aggregate_type, aggregate_id, event_id from walpost_due(consumer, false)
+      where reason = 'failed' and not blocked order by next_attempt_at)
+    union all
+    (select aggregate_type, aggregate_id, event_id from walpost_due(consumer, false)
+      where reason in ('gap', 'held') and not blocked order by next_attempt_at desc)
+  loop
+    perform pg_advisory_xact_lock_shared(walpost_postpone_lock(consumer));
+    return query select * from walpost_release(e, retrying => true);
+    if found then
+      return;
+    end if;
+  end loop;
+  perform walpost_postpone_blocked(consumer, false);
+end $$;
+-- walpost_is_known is true if the tables have an event, a position or a group of the consumer. A floor does not count,
+-- because a sweep creates one for any name. The first query needs only the privileges of a sweep.
+create or replace function walpost_is_known(name text) returns boolean language plpgsql as $$
+begin
+  if exists (select from parked_events where consumer = name)
+     or exists (select from processed_events where consumer = name) then
+    return true;
+  end if;
+  return exists (select from consumer_groups where consumer = name)
+      or exists (select from consumer_positions where consumer = name);
+exception when insufficient_privilege then
+  return false;
+end $$;
+-- walpost_lock_parked locks and returns an event's row of parked_events, which may be resolved. It fails if there is none.
+create or replace function walpost_lock_parked(name text, id uuid) returns parked_events language plpgsql as $$
+declare
+  e parked_events;
+begin
+  select * into e from parked_events where consumer = name and event_id = id for update;
+  if not found then
+    raise no_data_found using
+      message = format('consumer %L has no parked event %L. If its handler fails, it may still be retried until RetryFor has passed', name, id),
+      hint = 'To park a failing event sooner, restart the Go consumer with a shorter RetryFor. '
+             'Otherwise check the name and the id: select * from consumer_failures';
+  end if;
+  return e;
+end $$;
+-- walpost_retry_event makes one locked event due, or warns why a retry cannot apply it. It returns whether the event is due.
+create or replace function walpost_retry_event(e parked_events) returns boolean language plpgsql as $$
+begin
+  if e.resolved_at is not null then
+    raise warning 'event % is already resolved: %', e.event_id, e.resolution;
+  elsif e.reason in ('gap', 'held') then
+    raise warning 'event % has not failed: it waits for an earlier event of its aggregate', e.event_id;
+  elsif e.next_attempt_at = 'infinity' then
+    raise warning 'event % is never retried: %', e.event_id, e.error using hint = 'Apply it with continue_at, or call skip_event.';
+  else
+    update parked_events
+       set reason = 'failed', next_attempt_at = now(), begun = 0,
+           error = case reason when 'too_old' then 'released from too_old by ' || session_user else error end
+     where consumer = e.consumer and event_id = e.event_id;
+    return true;
+  end if;
+  return false;
+end $$;
+-- retry_events makes the failed events that match all arguments due, and returns their number. An event that is parked
+-- as crash or too_old is retried only by its id, because it can stop the process or may have been applied before.
+create or replace function retry_events(
+  consumer text, event_id uuid default null, event_type text default null, error_like text default null
+) returns bigint language plpgsql as $$
+#variable_conflict use_variable
+declare
+  e       parked_events;
+  matched bigint;
+begin
+  perform walpost_check_call(consumer);
+  if event_id is not null then
+    e := walpost_lock_parked(consumer, event_id);
+    if e.event_type <> event_type or e.error not like error_like then
+      return 0;
+    end if;
+    return walpost_retry_event(e)::integer;
+  end if;
+  with postponed as ( -- an event that is due already may be in a handler, so it is only counted
+    update parked_events p set next_attempt_at = now()
+     where p.consumer = consumer and p.resolved_at is null and p.reason = 'failed'
+       and p.next_attempt_at > now() and p.next_attempt_at < 'infinity'
+       and (event_type is null or p.event_type = event_type) and (error_like is null or p.error like error_like)
+    returning 1
+  )
+  select count(*) + (select count(*) from postponed) into matched from parked_events p
+   where p.consumer = consumer and p.resolved_at is null and p.reason = 'failed' and p.next_attempt_at <= now()
+     and (event_type is null or p.event_type = event_type) and (error_like is null or p.error like error_like);
+  if matched = 0 and not walpost_is_known(consumer) then
+    raise no_data_found using message = format('consumer %L is unknown', consumer),
+      hint = 'Check the name: select * from consumer_failures';
+  end if;
+  return matched;
+end $$;
+-- walpost_heads returns the parked events of e's aggregate that can be next: the first arrival unless its version counts,
+-- and then the lowest version. Events without a key do not wait for each other.
+create or replace function walpost_heads(e parked_events, ignore_versions boolean) returns uuid[] language plpgsql as $$
+begin
+  if e.aggregate_id = '' then
+    return array[e.event_id];
+  end if;
+  return array(
+    with waiting as not materialized (
+      select event_id, aggregate_version, seq from parked_events
+       where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+         and resolved_at is null and reason <> 'too_old'
+    )
+    select event_id from (select * from waiting order by seq limit 1) earliest where aggregate_version is null or ignore_versions
+    union all
+    (select event_id from waiting order by aggregate_version, seq limit 1));
+end $$;
+-- walpost_claim_head records the id and the version of a parked event, and fails unless the event is its aggregate's next.
+create or replace function walpost_claim_head(e parked_events, ignore_versions boolean) returns void language plpgsql as $$
+declare
+  head    uuid := (walpost_heads(e, ignore_versions))[1];
+  reached bigint;
+begin
+  if head <> e.event_id then
+    raise object_not_in_prerequisite_state using message = format('event %s waits for event %s', e.event_id, head),
+      hint = 'Retry or skip the earlier event first.';
+  end if;
+  insert into processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
+  if e.aggregate_version is not null and ignore_versions is not true then
+    reached := walpost_lock_position(e, e.aggregate_version - 1);
+  end if;
+  if reached < e.aggregate_version - 1 then
+    raise object_not_in_prerequisite_state using message = format('event %s waits for version %s', e.event_id, reached + 1),
+      hint = 'Publish that version again, or give it up with continue_at. If the consumer ignores versions, pass ignore_versions => true.';
+  end if;
+  update consumer_positions set version = e.aggregate_version, updated_at = now()
+   where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and version < e.aggregate_version;
+end $$;
+-- skip_event resolves a parked event without applying it, as Consumer.Discard does in Go, and makes the events after it due.
+-- An event that is too old has no place in its aggregate's order, so only its row changes.
+create or replace function skip_event(consumer text, event_id uuid, why text, ignore_versions boolean default false)
+returns void language plpgsql as $$
+#variable_conflict use_variable
+declare
+  e         parked_events;
+  following uuid;
+begin
+  perform walpost_check_call(consumer);
+  if why is null then
+    raise invalid_parameter_value using message = 'skip_event needs a reason, which is stored with the event';
+  end if;
+  perform pg_advisory_xact_lock_shared(walpost_postpone_lock(consumer));
+  e := walpost_lock_parked(consumer, event_id);
+  if e.resolved_at is not null then
+    raise no_data_found using message = format('event %s is already resolved: %s', event_id, e.resolution);
+  end if;
+  if e.reason <> 'too_old' then
+    perform walpost_claim_head(e, ignore_versions);
+  end if;
+  perform walpost_resolve(e, 'discarded: ' || left(why, 2000));
+  foreach following in array walpost_heads(e, ignore_versions) loop
+    perform from parked_events p -- an instance that has locked the event will release it
+     where p.consumer = consumer and p.event_id = following and p.reason in ('gap', 'held') for update skip locked;
+    continue when not found;
+    update parked_events p set next_attempt_at = now() where p.consumer = consumer and p.event_id = following;
+  end loop;
+end $$;
+-- continue_at gives up the versions before a parked event, and makes that event due.
+create or replace function continue_at(for_consumer text, at_event uuid) returns void language plpgsql as $$
+#variable_conflict use_column
+declare
+  e parked_events;
+begin
+  select * into e from parked_events where consumer = for_consumer and event_id = at_event and resolved_at is null;
+  if e.aggregate_version is null then
+    raise exception 'consumer % has no parked event % with a version', for_consumer, at_event using errcode = 'no_data_found',
+      hint = 'See what waits: select * from parked_events where resolved_at is null';
+  end if;
+  insert into consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
+  values (for_consumer, e.aggregate_type, e.aggregate_id, e.aggregate_version - 1)
+  on conflict (consumer, aggregate_type, aggregate_id) do update set version = greatest(p.version, excluded.version), updated_at = now();
+  update parked_events set resolved_at = now(), resolved_by = session_user, resolution = 'discarded: the aggregate goes on at ' || at_event
+   where consumer = for_consumer and aggregate_type = e.aggregate_type and aggregate_id = e.aggregate_id
+     and aggregate_version < e.aggregate_version and resolved_at is null;
+  update parked_events set reason = 'gap', next_attempt_at = now(), begun = 0
+   where consumer = for_consumer and event_id = at_event and resolved_at is null;
+end $$;
+-- continue_at_first calls continue_at for each aggregate that waits for its first versions, and returns their number.
+create or replace function continue_at_first(for_consumer text) returns bigint language sql as $$
+  select count(continue_at(for_consumer, e.event_id)) -- of each aggregate whose beginning is missing
+    from (select distinct on (aggregate_type, aggregate_id) * from parked_events
+           where consumer = for_consumer and resolved_at is null and aggregate_version is not null
+           order by aggregate_type, aggregate_id, aggregate_version, seq) e
+    join consumer_positions p using (consumer, aggregate_type, aggregate_id)
+   where p.version = 0 and e.aggregate_version > 1 and e.reason = 'gap'
+$$;
+-- walpost_sweep_table deletes a consumer's rows from before the cutoff. It reads the table once, and commits after each range of blocks.
+create or replace procedure walpost_sweep_table(row_type regtype, time_column text, consumer text, cutoff timestamptz)
+language plpgsql as $$
+declare
+  step   constant integer := 64;
+  swept  regclass := (select typrelid from pg_type where oid = row_type);
+  blocks bigint := pg_relation_size(swept) / current_setting('block_size')::integer;
+begin
+  for block in 0 .. blocks - 1 by step loop
+    -- "is true" rules out the indexes, which would be read whole for each range.
+    execute format('delete from %s where ctid >= $1 and ctid < $2 and (consumer = $3 and %I < $4) is true', swept, time_column)
+      using format('(%s,0)', block)::tid, format('(%s,0)', block + step)::tid, consumer, cutoff;
+    commit;
+  end loop;
+end $$;
+-- sweep_consumer deletes the ids and the resolved parked events that are older than keep. It first raises the consumer's floor,
+-- so that a forgotten event is parked as too_old. An event without a time of its own is dated by its record, which a backfill
+-- or a snapshot renews: for such events, the outbox's retention must be set, and shorter than keep.
+create or replace procedure sweep_consumer(consumer text, keep interval) language plpgsql as $$
+#variable_conflict use_column
+declare
+  margin constant interval := '1 hour'; -- for clocks that differ, and for long transactions
+  cutoff constant timestamptz := now() - keep;
+begin
+  if coalesce(consumer, '') = '' or keep is null or cutoff + margin >= now() then
+    raise invalid_parameter_value using message = 'sweep_consumer needs a consumer''s name, and a keep of more than one hour',
+      hint = 'Keep ids for longer than the topic and the outbox keep events.';
+  end if;
+  if not walpost_is_known(consumer) then
+    raise warning 'consumer % is unknown, so there is nothing to sweep', quote_literal(consumer) using hint = 'Check the name.';
+  end if;
+  insert into consumer_floors as f (consumer, floor) values (sweep_consumer.consumer, cutoff + margin)
+  on conflict (consumer) do update set floor = greatest(f.floor, excluded.floor);
+  commit;
+  call walpost_sweep_table(pg_typeof(null::processed_events), 'processed_at', consumer, cutoff);
+  call walpost_sweep_table(pg_typeof(null::parked_events), 'resolved_at', consumer, cutoff);
+end $$;
+-- reset_consumer deletes all state of a consumer, including its floor, so that every event is applied again.
+-- The consumer's instances must be stopped.
+create or replace function reset_consumer(consumer text) returns void language plpgsql as $$
+#variable_conflict use_variable
+begin
+  perform walpost_check_call(consumer);
+  if not walpost_is_known(consumer) then
+    raise warning 'consumer % is unknown, so there is nothing to reset', quote_literal(consumer) using hint = 'Check the name.';
+  end if;
+  delete from parked_events t where t.consumer = consumer;
+  delete from processed_events t where t.consumer = consumer;
+  delete from consumer_positions t where t.consumer = consumer;
+  delete from consumer_floors t where t.consumer = consumer;
+  delete from consumer_starts t where t.consumer = consumer;
+  delete from consumer_groups t where t.consumer = consumer;
+end $$;
+-- consumer_health counts the unresolved parked events.
+create or replace view consumer_health as
+select consumer, reason, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds
+  from parked_events where resolved_at is null group by consumer, reason;
+-- consumer_failures groups the events that have had no effect: the unresolved parked events, and the stale events of the
+-- last day that have not been applied since.
+create or replace view consumer_failures as
+select consumer, reason, event_type, error, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds,
+       (array_agg(event_id order by seq))[1] as example_id
+  from (select consumer, reason, event_type, error, parked_at, event_id, seq from parked_events where resolved_at is null
+        union all
+        select consumer, 'stale', event_type, 'its aggregate was already at this version or a later one', parked_at, event_id, seq
+          from parked_events e
+         where resolution = 'stale' and resolved_at > now() - interval '1 day'
+           and not exists (select from processed_events p where (p.consumer, p.event_id) = (e.consumer, e.event_id) offset 0)
+       ) failures
+ group by consumer, reason, event_type, error;
+-- The roles that may call receive_record may call the internal functions, retry_events and skip_event.
+do $$
+declare
+  statement text;
+begin
+  for statement in
+    select format('grant execute on function %s to %s', other.oid::regprocedure, case grantee when 0 then 'public' else grantee::regrole::text end)
+      from pg_proc model join pg_proc other using (pronamespace, proowner, prokind), aclexplode(coalesce(model.proacl, acldefault('f', model.proowner)))
+     where model.proname = 'receive_record' and model.prorettype = pg_typeof(null::walpost_event) and other.proacl is not null
+       and (starts_with(other.proname, 'walpost_') or other.proname in ('retry_events', 'skip_event'))
+  loop
+    execute statement;
+  end loop;
+end $$;
+-- The roles that may read parked_events may read the views.
+do $$
+declare
+  reader text;
+begin
+  for reader in
+    select case grantee when 0 then 'public' else grantee::regrole::text end
+      from pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
+     where reltype = pg_typeof(null::parked_events) and privilege_type = 'SELECT'
+  loop
+    execute format('grant select on %s, %s to %s', pg_typeof(null::consumer_health), pg_typeof(null::consumer_failures), reader);
+  end loop;
+end $$;
+-- This function is never called. It is created last, and so marks its version as complete.
+create or replace function walpost_version_13() returns void language sql as '';
+
+-- Default privileges must not open new tables and views to anonymous clients.
+do $revoke$ declare command text; begin for command in
+  select distinct format('revoke all on table %s from %s', oid::regclass, case when grantee = 0 then 'PUBLIC' else grantee::regrole::text end)
+    from pg_class, aclexplode(relacl)
+   where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+     and oid in (select oid from pg_class where relnamespace = (select oid from pg_namespace where nspname = current_schema())
+       and relname in ('processed_events', 'consumer_positions', 'parked_events', 'parked_events_seq_seq', 'consumer_floors',
+                       'consumer_starts', 'consumer_groups', 'consumer_health', 'consumer_failures')
+       and oid <> all (current_setting('walpost.existing')::oid[]))
+loop execute command; end loop; end $revoke$;
+
+-- A migration tool may run further migrations in this transaction.
+perform set_config('lock_timeout', callers_timeout, true);
+end $walpost_$;
