@@ -114,6 +114,12 @@ func (w *twins) nextMessage() Message {
 			m.Time = time.Now()
 			m.Headers = append([]Header{{"walpost-replay", []byte("1")}}, m.Headers...)
 		}
+		for range w.random.IntN(3) { // a backfill's header, perhaps twice or malformed
+			written := time.Now().Add(-pick(w.random, 2*day, 2*twinsKeep)).UTC().Format(time.RFC3339)
+			value := []byte(oddValue(w.random, []string{written, written, "soon"}))
+			m.Time = time.Now()
+			m.Headers = append([]Header{{"walpost-row-time", pick(w.random, value, value, nil)}}, m.Headers...)
+		}
 		return m
 	}
 	for len(w.pending) < 5 {

@@ -74,8 +74,9 @@
 //   - processed_events grows. Set Floor and call [Consumer.Sweep], or use [ByVersion], which keeps one row
 //     for each aggregate. An event older than the floor is parked, since it could be a forgotten duplicate.
 //
-// An event's age comes from its id (UUID version 7), else from the header occurred_at, else from the record's time unless
-// the record has the header walpost-replay. Without any of these it is too old. Clocks may differ by less than an hour.
+// An event's age comes from its id (UUID version 7), else from the header occurred_at, else from a backfill's header walpost-row-time,
+// else from the record's time unless the record has the header walpost-replay. Without any of these it is too old.
+// Clocks may differ by less than an hour.
 //
 // # Guarantees
 //
@@ -88,8 +89,8 @@
 //   - O7 Versions are applied in order and without holes, from version 1, or with FirstAny from the first one seen.
 //   - O8 An offset may be committed exactly when the effect, or the parked event, is durable.
 //   - O10 An event below the floor is not applied, if Sweep may have deleted the row that would show it as a duplicate.
-//     Backfills and snapshots give records a new time. So for an event without a time of its own, this holds
-//     only if the outbox's retention is set, and shorter than the time for which the sweep keeps rows.
+//     A snapshot gives records a new time, and so does a backfill of a table without a time column. For their events
+//     without a time of their own, this holds only if the outbox keeps rows for less time than the sweep does.
 //   - O11 Resuming keeps an aggregate's order and stops at the first failure.
 //
 // # Grants

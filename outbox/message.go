@@ -199,7 +199,8 @@ func parseTime(text string) time.Time {
 }
 
 // known returns the time that is compared with the floor, or nil if the event's age is unknown. The event's
-// own time is the same on every delivery. The record's time stands in for it, except in a replay, which has a new one.
+// own time is the same on every delivery. Without one, the time of its row or else of its record stands in for it.
+// A replay's record has a new time, which says nothing.
 func (m *Message) known() *time.Time {
 	if t, ok := idTime(m.ID); ok {
 		return &t
@@ -207,10 +208,23 @@ func (m *Message) known() *time.Time {
 	if !m.OccurredAt.IsZero() {
 		return &m.OccurredAt
 	}
+	if t := m.rowTime(); !t.IsZero() {
+		return &t
+	}
 	if slices.ContainsFunc(m.Headers, func(h Header) bool { return h.Key == "walpost-replay" }) {
 		return nil
 	}
 	return instant(m.Time)
+}
+
+// rowTime returns the time that a backfill has added to an old row's record, or zero. Function walpost_row_time does the same.
+func (m *Message) rowTime() time.Time {
+	for _, h := range m.Headers {
+		if h.Key == "walpost-row-time" && h.Value != nil {
+			return parseTime(plain(h.Value))
+		}
+	}
+	return time.Time{}
 }
 
 func (m *Message) check() error {

@@ -62,8 +62,9 @@ type sweeping struct {
 // these rows are refused from then on, because the database does not tell any more whether
 // they were applied.
 //
-// An event without a time of its own is dated by its record, which a backfill or a snapshot
-// renews. For such events, the outbox's retention must be set, and shorter than the policy's.
+// An event without a time of its own is dated by its record, which a snapshot renews. A backfill
+// adds the row's time, if the table has a time column and the row is older than a day. Where that does
+// not protect such events, the outbox's retention must be set, and shorter than the policy's.
 func (c *Consumer) Sweep(ctx context.Context, p SweepPolicy, dry bool) (SweepReport, error) {
 	report := SweepReport{DryRun: dry}
 	if err := p.Check(c.opt); err != nil {

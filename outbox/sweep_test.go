@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"flag"
+	"fmt"
 	"strconv"
 	"testing"
 	"time"
@@ -56,6 +57,27 @@ func undated(aggregate string, recorded time.Time, headers ...Header) Message {
 	m.Time = recorded
 	m.Headers = headers
 	return m
+}
+
+func TestRowTimeDatesABackfilledEvent(t *testing.T) {
+	t.Parallel()
+	for _, v := range []variant{{name: "Go"}, byRecord} {
+		b := setup(t)
+		c := b.consumer(ConsumerOptions{})
+		b.sweepBySQL(c, 10*day)
+		now := time.Now()
+		rowTime := func(form string, age time.Duration) Header {
+			return Header{"walpost-row-time", fmt.Appendf(nil, form, now.Add(-age).UTC().Format(time.RFC3339Nano))}
+		}
+		b.give(v, c,
+			undated("recent", now, rowTime("%s", 2*day)),
+			undated("malformed", now, rowTime("about %s", 20*day)),
+			undated("plain", now, rowTime("%s", 20*day)),
+			undated("json", now, rowTime(`"%s"`, 20*day)),
+			undated("schema", now, rowTime(`{"schema":{"type":"string"},"payload":"%s"}`, 20*day)))
+		b.expect("recent malformed", `select string_agg(aggregate_id, ' ' order by n) from effects`)
+		b.expect("plain json schema", `select string_agg(aggregate_id, ' ' order by seq) from parked_events where reason = 'too_old' and occurred_at is null`)
+	}
 }
 
 func TestAgeAfterASweep(t *testing.T) {

@@ -147,6 +147,12 @@ exception when data_exception then -- a day that the month lacks
   return null;
 end $$;
 
+-- walpost_row_time returns the time that a backfill has added to an old row's record, or null.
+create or replace function {schema}walpost_row_time(header_names text[], header_values bytea[]) returns timestamptz language plpgsql strict as $$
+begin
+  return {schema}walpost_time({schema}walpost_header(header_names, header_values, '{walpost-row-time}'));
+end $$;
+
 -- walpost_uuid reads a UUID: plain, without hyphens, in brackets or as a URN. It returns null for anything else.
 create or replace function {schema}walpost_uuid(bytes bytea) returns uuid language plpgsql strict as $$
 declare
