@@ -167,6 +167,13 @@ func TestPinnedOperator(t *testing.T) {
 		p.wantEntries("fixed; fixed; fixed", "resolved_because")
 	})
 
+	p.bothSources("replacement_with_a_row_time", func(p *pinned) {
+		p.keepNumbered(refusedEvent(1, "a"))
+		inKafka := refusedEvent(1, "a")
+		inKafka.Headers = append(inKafka.Headers, checkpoint.Header{Name: "walpost-row-time", Value: []byte("2020-02-03T04:05:06Z")})
+		p.want(p.ids(1))(p.store.ReplaceAgain(p.ctx, []checkpoint.ReplacedBefore{{Quarantined: inKafka, Was: []byte("another value")}}))
+	})
+
 	p.bothSources("replaced_before_a_restore", func(p *pinned) {
 		p.keepNumbered(asRow(refusedEvent(1, "")), refusedEvent(2, "b"))
 		record, otherValue := inTopic("moved", refusedEvent(11, "x")), refusedEvent(12, "y")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -123,6 +124,8 @@ func (s *Store) ReplaceAgain(ctx context.Context, list []ReplacedBefore) (ids []
 			"key":      column(list, func(r *ReplacedBefore) []byte { return r.Key }),
 			"value":    column(list, func(r *ReplacedBefore) []byte { return r.Value }),
 			"headers":  column(list, func(r *ReplacedBefore) string { return encodeHeaders(r.Headers) }),
+
+			"compared_headers": `$[*] ? (@.name != "` + codec.RowTimeHeader + `")`,
 		}))
 		return err
 	})

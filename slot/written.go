@@ -70,6 +70,15 @@ func WrittenIn(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 	}
 }
 
+// TimeColumn returns the index in def.Columns of the column that WrittenIn chooses, or -1 if there is none.
+func (s *Snapshot) TimeColumn(ctx context.Context, def *Definition, configured string) (int, error) {
+	written, err := WrittenIn(ctx, s.conn, def, configured)
+	if errors.Is(err, ErrTable) {
+		return -1, nil
+	}
+	return slices.IndexFunc(def.Columns, func(c Column) bool { return def.timeSQL(c.Name) == written }), err
+}
+
 // IsCommitTime says that this SQL gives the time of the commit, which the server forgets after a while.
 func IsCommitTime(written string) bool { return strings.HasPrefix(written, "pg_xact_commit_timestamp") }
 

@@ -225,9 +225,9 @@ var mayImport = map[string][]string{
 	"internal/record/route": {
 		"decoder", "internal/config/template", "internal/kafka/codec", "internal/kafka/dedup", "internal/record/event", "sink",
 	},
-	"internal/record/rowchange": {"decoder", "internal/record/event", "internal/record/route", "sink", "slot"},
+	"internal/record/rowchange": {"decoder", "internal/kafka/codec", "internal/record/event", "internal/record/route", "internal/record/zone", "sink", "slot"},
 	"internal/record/rows": {
-		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping",
+		"checkpoint", "decoder", "internal/config", "internal/kafka/codec", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping",
 		"internal/record/route", "internal/record/rowchange", "sink", "slot",
 	},
 	"internal/record/tables": {

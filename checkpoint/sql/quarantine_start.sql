@@ -92,7 +92,8 @@ update walpost.quarantine q set topic = g.topic, key = g.key, value = g.value, v
                unnest(@key::bytea[]) as key, unnest(@value::bytea[]) as value, unnest(@headers::text[]) as headers) g
  where q.slot = @slot and q.state in ('refused', 'behind', 'topic') and q.id not in (select unnest(releasing) from walpost.checkpoint where slot = @slot)
    and convert_to(q.event_id, 'UTF8') = g.event_id
-   and (convert_to(encode(coalesce(q.value_sha256, sha256(q.value)), 'hex'), 'UTF8') = g.was or q.headers = g.headers::jsonb)
+   and (convert_to(encode(coalesce(q.value_sha256, sha256(q.value)), 'hex'), 'UTF8') = g.was
+        or jsonb_path_query_array(q.headers, @compared_headers::text::jsonpath) = jsonb_path_query_array(g.headers::jsonb, @compared_headers::text::jsonpath))
    and not exists (select from walpost.quarantine p where p.slot = @slot and p.state = 'published' and p.event_id = q.event_id)
 returning q.id;
 

@@ -304,6 +304,11 @@ var _ route.Identifier = (*Translator)(nil)
 // EventID reads the event's id from a record.
 func (t *Translator) EventID(rec *sink.Record) []byte { return t.router.EventID(rec) }
 
+var _ route.HeaderConverter = (*Translator)(nil)
+
+// ConvertHeader implements route.HeaderConverter.
+func (t *Translator) ConvertHeader(text []byte) []byte { return t.router.ConvertHeader(text) }
+
 // Fits says of a relation what its rows would meet.
 func (t *Translator) Fits(rel *decoder.Relation) error {
 	table, ok := t.Lookup(rel.Namespace, rel.Name)

@@ -233,7 +233,7 @@ func (t *term) publishMissing(intake, delivery context.Context, rows backfill.Ro
 	}
 	before := t.status.published.Load()
 	stop := t.reportProgress(intake)
-	result, err := t.pump.snapshot(intake, delivery, rows, job.Selection, job.Scan)
+	result, err := t.pump.snapshot(intake, delivery, rows, job.Selection, job.Scan, rows.TimeColumn)
 	stop()
 	t.kafka.Blocking(true) // the stream waits for them
 	defer t.kafka.Blocking(false)

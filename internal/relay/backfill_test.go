@@ -67,6 +67,8 @@ func (noRows) Narrow(context.Context, *slot.Definition, slot.Narrowing) (slot.Na
 	return slot.ByID, nil
 }
 
+func (noRows) TimeColumn(context.Context, *slot.Definition) (int, error) { return -1, nil }
+
 func (noRows) Survey(context.Context, *slot.Definition) (backfill.Survey, error) {
 	return backfill.Survey{Topics: map[string]bool{"t": true, "other": true}}, nil
 }

@@ -50,7 +50,7 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 	}
 	r.status.snapshotting.Store(&snapshotSize{resumedAt: chunks.progress.Rows, total: chunks.progress.Total})
 	r.publication.keepUncompared(initialFingerprint(rows, stored, !r.opt.InitialOnly, chunks.resumed))
-	_, err = t.pump.snapshot(intake, delivery, chunks, backfill.Selection{}, backfill.Scan{})
+	_, err = t.pump.snapshot(intake, delivery, chunks, backfill.Selection{}, backfill.Scan{}, noTimeColumn)
 	if settled := t.settle(intake, delivery); err == nil {
 		err = settled
 	}

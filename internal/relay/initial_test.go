@@ -106,7 +106,7 @@ func TestI2RowOfTheTableIsSetAsideAfterOlderOnes(t *testing.T) {
 		b.beginQuarantine(quarantine.Options{Store: tenRefused{}}, &aside)
 		done := make(chan error, 1)
 		go func() {
-			_, err := r.pump.snapshot(t.Context(), t.Context(), withoutID{oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 500}}, t, b.relay}}, backfill.Selection{}, backfill.Scan{})
+			_, err := r.pump.snapshot(t.Context(), t.Context(), withoutID{oneRow{noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 500}}, t, b.relay}}, backfill.Selection{}, backfill.Scan{}, noTimeColumn)
 			done <- err
 		}()
 		synctest.Wait()

@@ -13,15 +13,23 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
+// timeColumnFinder is backfill.Rows.TimeColumn.
+type timeColumnFinder func(context.Context, *slot.Definition) (int, error)
+
+// noTimeColumn is the finder of the initial snapshot, whose records get no row time.
+func noTimeColumn(context.Context, *slot.Definition) (int, error) { return -1, nil }
+
 // snapshot starts the term and submits the selected rows, as if one transaction had inserted them.
-func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot, selected backfill.Selection, scan backfill.Scan) (_ backfill.Result, err error) {
+func (p *pump) snapshot(
+	intake, delivery context.Context, rows backfill.Snapshot, selected backfill.Selection, scan backfill.Scan, timeColumn timeColumnFinder,
+) (_ backfill.Result, err error) {
 	p.term.resumeSending()
 	defer func() {
 		if err != nil { // the snapshot's lock may be lost with its connection
 			p.term.suspendSending()
 		}
 	}()
-	s := snapshotRun{pump: p, rows: rows, selected: selected, result: backfill.Result{Topics: make(map[string]bool)}}
+	s := snapshotRun{pump: p, rows: rows, selected: selected, timeColumn: timeColumn, result: backfill.Result{Topics: make(map[string]bool)}}
 	waiting, cancel := withEither(p.wait.keepingErrors(intake), delivery)
 	defer cancel()
 	defer route.BindRegistry(waiting, p.opt.Translator, p.wait.awaitRegistry)()
@@ -61,11 +69,13 @@ func (p *pump) snapshot(intake, delivery context.Context, rows backfill.Snapshot
 // snapshotRun is a pump that reads tables, for the initial snapshot or a backfill.
 type snapshotRun struct {
 	*pump
-	rows     backfill.Snapshot
-	selected backfill.Selection
+	rows       backfill.Snapshot
+	selected   backfill.Selection
+	timeColumn timeColumnFinder
 
-	tx     uint32         // the tracker's number for the transaction of all rows
-	change decoder.Change // the current row
+	tx     uint32          // the tracker's number for the transaction of all rows
+	change decoder.Change  // the current row
+	dater  rowchange.Dater // of the current table
 	result backfill.Result
 }
 
@@ -83,6 +93,11 @@ func (s *snapshotRun) submitTable(ctx context.Context, table *slot.Definition) e
 	placed, _ := plan.(route.PlacedPlan)
 	c.New = make([]decoder.Value, len(table.Columns))
 	s.wait.Store(forServer) // the scan and sort before the first row may take any time
+	column, err := s.timeColumn(ctx, table)
+	if err != nil {
+		return err
+	}
+	s.dater = rowchange.NewDater(table, column, s.opt.Translator)
 	return s.rows.Rows(ctx, table, func(row [][]byte, long *slot.Long) error {
 		s.wait.Store(forSink)
 		defer s.wait.Store(forRow)
@@ -134,6 +149,7 @@ func (s *snapshotRun) submitRecord(ctx context.Context, placed route.PlacedPlan,
 			return err
 		}
 	}
+	s.dater.AddRowTime(c, &s.record)
 	err = s.handOver(ctx, s.tx, c.Transaction.CommitLSN, c.Ordinal, how.refusal)
 	if _, tooMany := errors.AsType[*sink.InARowError](err); tooMany {
 		return s.refusals.stall(ctx, c, err)

@@ -214,6 +214,9 @@ func (*snapshot) Survey(context.Context, *slot.Definition) (backfill.Survey, err
 	return backfill.Survey{}, nil
 }
 
+// TimeColumn finds none, because the simulator has no consumer that sweeps.
+func (*snapshot) TimeColumn(context.Context, *slot.Definition) (int, error) { return -1, nil }
+
 // There is one table, without partitions, and its rows keep their payloads.
 
 func (*snapshot) Above(context.Context, string) (string, error) { return "", nil }

@@ -147,6 +147,7 @@ func (e *expected) valueDifferences(r *dedup.Record, value digest) []string {
 
 // headerDifferences returns one difference for each name whose values differ, or else one for the headers' order.
 func headerDifferences(theirs, ours []codec.Header) (found []*Difference) {
+	theirs = slices.DeleteFunc(slices.Clone(theirs), codec.IsRowTime)
 	if slices.EqualFunc(theirs, ours, sameHeader) {
 		return nil
 	}

@@ -32,6 +32,15 @@ func findIDForm(c kafkaconnect.Converter) idForm {
 	return idPlain
 }
 
+// ConvertHeader encodes text with the header converter. A converter that accepts only bytes leaves it as it is.
+func (r *Router) ConvertHeader(text []byte) []byte {
+	converted, _, err := r.opt.Header.Convert(nil, textSchema, kafkaconnect.Value{Valid: true, Bytes: text})
+	if err != nil {
+		return text
+	}
+	return converted
+}
+
 // EventID is the text of the event's id in a record that this Router, or Debezium
 // with the same converters, has made; nil when it has none.
 func (r *Router) EventID(rec *sink.Record) []byte {

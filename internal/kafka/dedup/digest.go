@@ -82,7 +82,7 @@ func (h *Hasher) sum(c Content, ignoreTraces bool) (d Digest) {
 	h.writeBytes(c.Value)
 	for i := range c.Headers {
 		header := &c.Headers[i]
-		if strings.HasPrefix(header.Name, runHeaderPrefix) || ignoreTraces && isTraceHeader(*header) {
+		if strings.HasPrefix(header.Name, runHeaderPrefix) || codec.IsRowTime(*header) || ignoreTraces && isTraceHeader(*header) {
 			continue
 		}
 		h.writeString(header.Name)

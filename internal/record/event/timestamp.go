@@ -21,6 +21,16 @@ func recordTime(typeOID uint32, text []byte) (time.Time, bool) {
 	return at, true
 }
 
+// RowTime reads the text of a timestamptz column, or of a timestamp or date column in the given zone. It refuses other
+// types, and what recordTime refuses.
+func RowTime(typeOID uint32, text []byte, zone *time.Location) (time.Time, bool) {
+	at, ok := recordTime(typeOID, text)
+	if typeOID == oidTimestamp || typeOID == oidDate {
+		return time.Date(at.Year(), at.Month(), at.Day(), at.Hour(), at.Minute(), at.Second(), at.Nanosecond(), zone), ok
+	}
+	return at, ok && typeOID == oidTimestamptz
+}
+
 func parseMillis(text []byte) (time.Time, bool) {
 	n := int64(0)
 	for _, c := range text {

@@ -116,6 +116,12 @@ func EventID(t Translator, headers []sink.Header) string {
 	return string(sink.EventID(headers))
 }
 
+// HeaderConverter is a Translator whose headers are encoded, as in JSON.
+type HeaderConverter interface {
+	// ConvertHeader encodes text as a header's value.
+	ConvertHeader(text []byte) []byte
+}
+
 // Observer is a Translator that sees every change before it is asked about one.
 type Observer interface {
 	Observe(c *decoder.Change)

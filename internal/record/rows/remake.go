@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/event"
@@ -40,8 +41,17 @@ type Remaking struct {
 	Convert bool
 }
 
-// Record makes the record of a quarantined row. It returns false if the row makes none.
+// Record makes the record of a quarantined row. It returns false if the row makes none. The record keeps a backfill's row time.
 func (r *Remaking) Record(ctx context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
+	record, needed, err := r.build(ctx, was)
+	if at := slices.IndexFunc(was.Headers, codec.IsRowTime); at >= 0 && record != nil {
+		record.Headers = append(record.Headers, was.Headers[at])
+	}
+	return record, needed, err
+}
+
+// build completes a quarantined row, and translates it.
+func (r *Remaking) build(ctx context.Context, was *checkpoint.Quarantined) (*sink.Record, bool, error) {
 	c, err := rowchange.ChangeOf(was.Value)
 	if err != nil {
 		return nil, false, err

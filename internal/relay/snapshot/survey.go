@@ -21,9 +21,7 @@ func (m *missing) Survey(ctx context.Context, def *slot.Definition) (backfill.Su
 		s.LacksZone = lacksZone
 		return nil
 	}}
-	if slices.ContainsFunc(def.Columns, func(c slot.Column) bool { return c.Name == m.cfg.Retention.TimeColumn }) {
-		by.TimeColumn = m.cfg.Retention.TimeColumn
-	}
+	by.TimeColumn = m.configuredTimeColumn(def)
 	if _, err := m.Snapshot.Narrow(ctx, def, by); err != nil {
 		return s, err
 	}
@@ -49,4 +47,17 @@ func (m *missing) Survey(ctx context.Context, def *slot.Definition) (backfill.Su
 		return nil
 	})
 	return s, err
+}
+
+// TimeColumn implements backfill.Rows.
+func (m *missing) TimeColumn(ctx context.Context, def *slot.Definition) (int, error) {
+	return m.Snapshot.TimeColumn(ctx, def, m.configuredTimeColumn(def))
+}
+
+// configuredTimeColumn returns retention.time_column if the table has it, and otherwise "".
+func (m *missing) configuredTimeColumn(def *slot.Definition) string {
+	if slices.ContainsFunc(def.Columns, func(c slot.Column) bool { return c.Name == m.cfg.Retention.TimeColumn }) {
+		return m.cfg.Retention.TimeColumn
+	}
+	return ""
 }
