@@ -1,0 +1,37 @@
+package io.github.walpost.spring;
+
+import java.util.Map;
+import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.health.autoconfigure.contributor.ConditionalOnEnabledHealthIndicator;
+import org.springframework.boot.health.contributor.Health;
+import org.springframework.boot.health.contributor.HealthIndicator;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
+import tools.jackson.databind.json.JsonMapper;
+
+/** Configures the consumers of {@code walpost.consumers}, and their health indicator. */
+@AutoConfiguration
+@EnableConfigurationProperties(WalpostProperties.class)
+public final class OutboxConsumerAutoConfiguration {
+    @Bean
+    OutboxConsumers walpostConsumers(ConfigurableApplicationContext context, WalpostProperties properties, JsonMapper json) {
+        return new OutboxConsumers(context, properties, json);
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(HealthIndicator.class)
+    @ConditionalOnEnabledHealthIndicator("walpost")
+    static class HealthConfiguration {
+        @Bean
+        HealthIndicator walpostHealthIndicator(OutboxConsumers consumers) {
+            return () -> {
+                Map<String, OutboxConsumers.Status> statuses = consumers.statuses();
+                boolean healthy = statuses.values().stream().allMatch(status -> status.problem() == null);
+                return (healthy ? Health.up() : Health.down()).withDetails(statuses).build();
+            };
+        }
+    }
+}
