@@ -4,7 +4,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** The bank's logic, which both consumers use. */
+/** The bank's logic. */
 public final class Deposit {
     /** Adds a deposit to the view. The parameters are the account and the amount. */
     public static final String UPSERT = """
