@@ -1,0 +1,5 @@
+databaseChangeLog:
+  - include:
+      file: walpost/liquibase/outbox.yaml
+  - include:
+      file: walpost/liquibase/consumer.yaml
