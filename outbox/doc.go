@@ -98,7 +98,7 @@
 // walpost, and SELECT, INSERT and UPDATE on walpost.aggregate_versions. A consumer needs SELECT, INSERT, UPDATE
 // and DELETE on processed_events, consumer_positions, parked_events, consumer_floors, consumer_starts and
 // consumer_groups. Monitoring needs SELECT on the views consumer_health and consumer_failures.
-// Migrate does not revoke default privileges, such as those of Supabase's anon: see docs/managed-services.md.
+// New tables and views lose the default privileges of PUBLIC, and of Supabase's anon and authenticated: see docs/managed-services.md.
 //
 // # Round trips and poolers
 //

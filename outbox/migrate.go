@@ -84,6 +84,7 @@ create table if not exists walpost.outbox_schema (
 // "walpost init" or another tool made it, is taken over as it is if it has the
 // columns, and never altered. What a newer release has made fits this one, too: each step
 // only adds. In an upgrade, new tables and functions get the privileges of the existing tables.
+// Default privileges of PUBLIC, anon and authenticated are revoked on the tables that it creates.
 //
 // A Consumer works with version 8 of its tables, unless it has workers. If the role lacks the privileges
 // to upgrade them further, Migrate reports them as Unchanged, with the version that they have.
@@ -173,7 +174,7 @@ func (m *migration) prepare(ctx context.Context) error {
 			return err
 		}
 		if may && !m.versions && !m.dry {
-			if err := m.tx.exec(ctx, versionTable); err != nil {
+			if err := m.exec(ctx, []string{versionTable, revokeSQL("walpost.outbox_schema")}); err != nil {
 				return err
 			}
 		}

@@ -105,11 +105,16 @@ func (g *eventGuard) block(outbox pgx.Identifier, parts ...string) string {
 	for _, part := range parts {
 		body += "  " + read("require_"+part, fill)[0] + ";\n"
 	}
+	return doBlock(fmt.Sprintf(guardBlock, body))
+}
+
+// doBlock returns a DO statement, with a tag that its body does not contain.
+func doBlock(body string) string {
 	tag := "$walpost$"
 	for n := 1; strings.Contains(body, tag); n++ {
 		tag = fmt.Sprintf("$walpost%d$", n)
 	}
-	return "do " + tag + fmt.Sprintf(guardBlock, body) + tag
+	return "do " + tag + body + tag
 }
 
 // placeholders returns the values for the SQL files. The triggers' names and arguments are a stored format, which

@@ -112,11 +112,12 @@ func (o SchemaOptions) objects() ([]object, error) {
 	if o.CheckByTrigger {
 		constraints = ""
 	}
-	fill := strings.NewReplacer("{table}", table.Sanitize(), "{payload}", o.Payload, "{schema}", schema,
+	fill := strings.NewReplacer(append(revokePlaceholders(table.Sanitize(), schema),
+		"{table}", table.Sanitize(), "{payload}", o.Payload, "{schema}", schema,
 		"{constraints}", constraints, "{tests}", testsSQL(checks), "{function}", function.Sanitize(),
 		// The name tells Write which constraint it was, and fits whatever the
 		// table is called.
-		"{versions}", pgx.Identifier{derivedName(name, "_versions")}.Sanitize())
+		"{versions}", pgx.Identifier{derivedName(name, "_versions")}.Sanitize())...)
 	create := read("table", fill)
 	if o.CheckByTrigger {
 		// The function outlives a dropped table, so it is replaced, and taken from its previous owner.

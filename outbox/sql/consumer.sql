@@ -63,3 +63,5 @@ create table {schema}consumer_starts (
   updated_at   timestamptz not null default now(),
   primary key (consumer, topic, partition)
 ) with (fillfactor = 50);
+
+{revoke first};

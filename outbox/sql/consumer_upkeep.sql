@@ -54,6 +54,8 @@ begin
   delete from {schema}consumer_groups t where t.consumer = consumer;
 end $$;
 
+{note later};
+
 -- consumer_health counts the unresolved parked events.
 create or replace view {schema}consumer_health as
 select consumer, reason, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds
@@ -72,3 +74,5 @@ select consumer, reason, event_type, error, count(*) as events, extract(epoch fr
            and not exists (select from {schema}processed_events p where (p.consumer, p.event_id) = (e.consumer, e.event_id) offset 0)
        ) failures
  group by consumer, reason, event_type, error;
+
+{revoke later};

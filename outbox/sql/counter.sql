@@ -4,3 +4,5 @@ create table walpost.aggregate_versions (
   version        bigint not null,
   primary key (aggregate_type, aggregate_id)
 ) with (fillfactor = 70);
+
+{revoke counter};

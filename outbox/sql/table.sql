@@ -26,3 +26,5 @@ create trigger walpost_append_only_truncate before truncate on {table} for each 
 alter table {table} enable always trigger walpost_append_only;
 
 alter table {table} enable always trigger walpost_append_only_truncate;
+
+{revoke outbox};

@@ -40,7 +40,7 @@ begin
     using errcode = 'restrict_violation', hint = 'An event is a fact: write another one.';
 end $$;
 
-do $walpost$ begin if not exists (select where to_regclass('"public"."outbox_events"') is not null) then
+do $walpost_$ begin if not exists (select where to_regclass('"public"."outbox_events"') is not null) then
 create table "public"."outbox_events" (
   seq               bigint generated always as identity,
   event_id          uuid primary key,
@@ -73,15 +73,26 @@ create trigger walpost_append_only before update on "public"."outbox_events" for
 create trigger walpost_append_only_truncate before truncate on "public"."outbox_events" for each statement execute function walpost.append_only();
 alter table "public"."outbox_events" enable always trigger walpost_append_only;
 alter table "public"."outbox_events" enable always trigger walpost_append_only_truncate;
-do $revoke$ declare command text; begin for command in
-  select distinct format('revoke all on table %s from %s', oid::regclass, case when grantee = 0 then 'PUBLIC' else grantee::regrole::text end)
-    from pg_class, aclexplode(relacl)
-   where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
-     and oid in (select objid from pg_depend where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i' and refobjid = '"public"."outbox_events"'::regclass union select '"public"."outbox_events"'::regclass)
-loop execute command; end loop; end $revoke$;
-end if; end $walpost$;
+do $walpost$ -- Default privileges must not open a new table or view to anonymous clients.
+declare
+  existing oid[] := nullif(current_setting('walpost.existing', true), '');
+  command  text;
+begin
+  for command in
+    with created as (select to_regclass(name)::oid as oid from unnest(array['"public"."outbox_events"']) name except select unnest(existing))
+    select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
+      from pg_class, aclexplode(relacl)
+     where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+       and oid in (select oid from created union select objid from created join pg_depend on refobjid = oid
+                    where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i')
+  loop
+    execute command;
+  end loop;
+  perform set_config('walpost.existing', '', false);
+end $walpost$;
+end if; end $walpost_$;
 
-do $walpost$ begin if not exists (select where to_regclass('"My-App"."Out.Box"') is not null) then
+do $walpost_$ begin if not exists (select where to_regclass('"My-App"."Out.Box"') is not null) then
 create table "My-App"."Out.Box" (
   seq               bigint generated always as identity,
   event_id          uuid primary key,
@@ -114,13 +125,24 @@ create trigger walpost_append_only before update on "My-App"."Out.Box" for each 
 create trigger walpost_append_only_truncate before truncate on "My-App"."Out.Box" for each statement execute function walpost.append_only();
 alter table "My-App"."Out.Box" enable always trigger walpost_append_only;
 alter table "My-App"."Out.Box" enable always trigger walpost_append_only_truncate;
-do $revoke$ declare command text; begin for command in
-  select distinct format('revoke all on table %s from %s', oid::regclass, case when grantee = 0 then 'PUBLIC' else grantee::regrole::text end)
-    from pg_class, aclexplode(relacl)
-   where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
-     and oid in (select objid from pg_depend where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i' and refobjid = '"My-App"."Out.Box"'::regclass union select '"My-App"."Out.Box"'::regclass)
-loop execute command; end loop; end $revoke$;
-end if; end $walpost$;
+do $walpost$ -- Default privileges must not open a new table or view to anonymous clients.
+declare
+  existing oid[] := nullif(current_setting('walpost.existing', true), '');
+  command  text;
+begin
+  for command in
+    with created as (select to_regclass(name)::oid as oid from unnest(array['"My-App"."Out.Box"']) name except select unnest(existing))
+    select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
+      from pg_class, aclexplode(relacl)
+     where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+       and oid in (select oid from created union select objid from created join pg_depend on refobjid = oid
+                    where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i')
+  loop
+    execute command;
+  end loop;
+  perform set_config('walpost.existing', '', false);
+end $walpost$;
+end if; end $walpost_$;
 
 do $walpost$ begin if not exists (select from pg_publication where pubname = 'Pub-1') then
 create publication "Pub-1" for table "public"."outbox_events", "My-App"."Out.Box" with (publish = 'insert', publish_via_partition_root = true);

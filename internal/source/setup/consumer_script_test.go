@@ -31,7 +31,7 @@ func TestConsumerScriptBesideForeignProcessedEvents(t *testing.T) {
 	testkit.Exec(t, dsn, "alter table processed_events rename to old_processed_events", script, script, receive)
 }
 
-// TestConsumerTablesUnderDefaultPrivileges covers the printed script, and the manual's statement for other tables.
+// TestConsumerTablesUnderDefaultPrivileges covers the printed script, the library, and the manual's statement for other tables.
 func TestConsumerTablesUnderDefaultPrivileges(t *testing.T) {
 	t.Parallel()
 	script, err := ConsumerScript()
@@ -68,6 +68,7 @@ func TestConsumerTablesUnderDefaultPrivileges(t *testing.T) {
 		testkit.ExecOn(t, conn, "create schema migrated; set search_path = migrated; create table orders ()")
 		_, err = outbox.Migrate(t.Context(), conn, outbox.MigrateOptions{})
 		must.OK(t, err)
+		wantOpenAfter("grant all on outbox_events, parked_events_seq_seq to anon", "orders outbox_events parked_events_seq_seq")
 		wantOpenAfter(revoke, "orders")
 		testkit.ExecOn(t, conn, `drop table outbox_events; create table outbox_events (n int) partition by range (n);
 			create table rest partition of outbox_events default`)

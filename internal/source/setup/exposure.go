@@ -13,27 +13,8 @@ import (
 )
 
 // Default privileges can open a new outbox to anybody: Supabase grants tables in schema public to the roles of its
-// Data API. init revokes that from a table that it creates. Other roles keep their default privileges, because the
-// application or the relay may depend on them, and init names them.
-
-// revokeOpenRoles returns the statement that closes the relations of a query for OIDs to the open roles.
-func revokeOpenRoles(oids string) string {
-	return executeEach("revoke", pg.OpenRoleRevokes(oids))
-}
-
-// consumerRelationsSQL lists the consumer's tables, sequence and views that exist.
-const consumerRelationsSQL = `select oid from pg_class where relnamespace = (select oid from pg_namespace where nspname = current_schema())
-       and relname in ('processed_events', 'consumer_positions', 'parked_events', 'parked_events_seq_seq', 'consumer_floors',
-                       'consumer_starts', 'consumer_groups', 'consumer_health', 'consumer_failures')`
-
-// A consumer's script begins with noteConsumerRelationsSQL, so that newConsumerRelationsSQL lists what the script has created.
-// The setting outlives the transaction, because a migration tool may run the statements without one.
-const (
-	noteConsumerRelationsSQL = `do $walpost$ begin perform set_config('walpost.existing', array(
-  ` + consumerRelationsSQL + `)::text, false); end $walpost$`
-	newConsumerRelationsSQL = consumerRelationsSQL + `
-       and oid <> all (current_setting('walpost.existing')::oid[])`
-)
+// Data API. The library's SQL revokes that from a table that it creates. Other roles keep their default privileges,
+// because the application or the relay may depend on them, and init names them.
 
 // defaultsSQL lists the roles to which the default privileges of a table's owner grant tables in that schema: whether
 // each is an open role, and whether it has a privilege on the table.

@@ -61,7 +61,6 @@ func OutboxScript(o outbox.SchemaOptions) (string, error) {
 	create := slices.Concat(
 		[]string{unlessSQL(findSchemaSQL, guard[0]), checkOwnersSQL, unlessSQL(findGuardSQL, guard[1:]...)},
 		table,
-		[]string{revokeOpenRoles(identitySequences + oid + " union select " + oid)},
 	)
 	body := Print([]Step{
 		{sql: []string{unlessSQL(findTableSQL(o.Table), create...)}},
@@ -109,10 +108,9 @@ func ConsumerScript() (string, error) {
 	body := Print([]Step{
 		{comment: "A newer version's functions also serve older consumers.", sql: []string{fmt.Sprintf(keepNewerVersionSQL, len(versions)+1)}},
 		{comment: "While this script waits for a lock, it blocks all consumers. If it times out, run it again.", sql: []string{lockTimeoutSQL}},
-		{sql: []string{refuseForeignProcessedEventsSQL, noteConsumerRelationsSQL}},
+		{sql: []string{refuseForeignProcessedEventsSQL}},
 		{sql: []string{unlessSQL(findTableSQL("processed_events"), statements[:repeatable]...)}},
 		{comment: "The remaining statements also upgrade outdated objects.", sql: statements[repeatable:]},
-		{comment: "Default privileges must not open new tables and views to anonymous clients.", sql: []string{revokeOpenRoles(newConsumerRelationsSQL)}},
 		{comment: "A migration tool may run further migrations in this transaction.", sql: []string{"perform set_config('lock_timeout', callers_timeout, true)"}},
 	})
 	heading := fmt.Sprintf("The tables that let a consumer apply each event once, version %d. Run this script in the database\n"+

@@ -97,7 +97,6 @@ func (p *planner) createTableSQL(t slot.Table) ([]string, error) {
 	}
 	options := outbox.SchemaOptions{Parts: outbox.Table, Table: quoted(t), Payload: p.payload(), CheckByTrigger: p.CheckByTrigger}
 	create, err := outbox.Statements(options)
-	create = append(create, revokeOpenRoles(identitySequences+regclass(t)+" union select "+regclass(t)))
 	return slices.Concat(p.needSchema(), guard, p.unless(findTableSQL(quoted(t)), create...)), err
 }
 

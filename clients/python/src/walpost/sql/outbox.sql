@@ -65,12 +65,23 @@ create trigger walpost_append_only before update on "outbox_events" for each row
 create trigger walpost_append_only_truncate before truncate on "outbox_events" for each statement execute function walpost.append_only();
 alter table "outbox_events" enable always trigger walpost_append_only;
 alter table "outbox_events" enable always trigger walpost_append_only_truncate;
-do $revoke$ declare command text; begin for command in
-  select distinct format('revoke all on table %s from %s', oid::regclass, case when grantee = 0 then 'PUBLIC' else grantee::regrole::text end)
-    from pg_class, aclexplode(relacl)
-   where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
-     and oid in (select objid from pg_depend where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i' and refobjid = 'outbox_events'::regclass union select 'outbox_events'::regclass)
-loop execute command; end loop; end $revoke$;
+do $walpost$ -- Default privileges must not open a new table or view to anonymous clients.
+declare
+  existing oid[] := nullif(current_setting('walpost.existing', true), '');
+  command  text;
+begin
+  for command in
+    with created as (select to_regclass(name)::oid as oid from unnest(array['"outbox_events"']) name except select unnest(existing))
+    select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
+      from pg_class, aclexplode(relacl)
+     where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+       and oid in (select oid from created union select objid from created join pg_depend on refobjid = oid
+                    where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i')
+  loop
+    execute command;
+  end loop;
+  perform set_config('walpost.existing', '', false);
+end $walpost$;
 end if; end $walpost_$;
 
 do $walpost$ declare missing text; begin

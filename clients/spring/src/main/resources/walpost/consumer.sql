@@ -1,10 +1,10 @@
 -- Generated from outbox/sql. Do not edit.
--- The tables that let a consumer apply each event once, version 13. Run this script in the database
+-- The tables that let a consumer apply each event once, version 14. Run this script in the database
 -- that each consumer writes to, which need not be the outbox database. It is safe to run again.
-do $walpost_$ declare callers_timeout text := current_setting('lock_timeout'); begin
+do $walpost__$ declare callers_timeout text := current_setting('lock_timeout'); begin
 -- A newer version's functions also serve older consumers.
 if exists (select from pg_proc join pg_class on relnamespace = pronamespace
-            where pg_class.oid = to_regclass('processed_events') and proname = 'walpost_version_14') then
+            where pg_class.oid = to_regclass('processed_events') and proname = 'walpost_version_15') then
   return;
 end if;
 
@@ -20,12 +20,8 @@ do $walpost$ begin
              'To carry its ids over, follow docs/reference/consumer-repairs.md before you start the consumer.';
   end if;
 end $walpost$;
-do $walpost$ begin perform set_config('walpost.existing', array(
-  select oid from pg_class where relnamespace = (select oid from pg_namespace where nspname = current_schema())
-       and relname in ('processed_events', 'consumer_positions', 'parked_events', 'parked_events_seq_seq', 'consumer_floors',
-                       'consumer_starts', 'consumer_groups', 'consumer_health', 'consumer_failures'))::text, false); end $walpost$;
 
-do $walpost$ begin if not exists (select where to_regclass('processed_events') is not null) then
+do $walpost_$ begin if not exists (select where to_regclass('processed_events') is not null) then
 create table processed_events (
   consumer     text,
   event_id     uuid,
@@ -85,15 +81,52 @@ create table consumer_starts (
   updated_at   timestamptz not null default now(),
   primary key (consumer, topic, partition)
 ) with (fillfactor = 50);
-end if; end $walpost$;
+do $walpost$ -- Default privileges must not open a new table or view to anonymous clients.
+declare
+  existing oid[] := nullif(current_setting('walpost.existing', true), '');
+  command  text;
+begin
+  for command in
+    with created as (select to_regclass(name)::oid as oid from unnest(array['processed_events', 'consumer_positions', 'parked_events', 'consumer_floors', 'consumer_starts']) name except select unnest(existing))
+    select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
+      from pg_class, aclexplode(relacl)
+     where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+       and oid in (select oid from created union select objid from created join pg_depend on refobjid = oid
+                    where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i')
+  loop
+    execute command;
+  end loop;
+  perform set_config('walpost.existing', '', false);
+end $walpost$;
+end if; end $walpost_$;
 
 -- The remaining statements also upgrade outdated objects.
 alter table parked_events add column if not exists next_attempt_at timestamptz not null default now() + interval '1 minute';
+do $walpost$ begin
+  perform set_config('walpost.existing', array(select to_regclass(name)::oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name)::text, false);
+end $walpost$;
 create table if not exists consumer_groups (
   consumer    text primary key,
   kafka_group text not null,
   since       timestamptz not null default now()
 );
+do $walpost$ -- Default privileges must not open a new table or view to anonymous clients.
+declare
+  existing oid[] := nullif(current_setting('walpost.existing', true), '');
+  command  text;
+begin
+  for command in
+    with created as (select to_regclass(name)::oid as oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name except select unnest(existing))
+    select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
+      from pg_class, aclexplode(relacl)
+     where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+       and oid in (select oid from created union select objid from created join pg_depend on refobjid = oid
+                    where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i')
+  loop
+    execute command;
+  end loop;
+  perform set_config('walpost.existing', '', false);
+end $walpost$;
 -- begun counts the attempts whose result is unknown.
 alter table parked_events add column if not exists begun integer not null default 0;
 -- The positions of aggregates whose events are older than the column positions may have been deleted.
@@ -137,6 +170,10 @@ create or replace function walpost_version_12() returns void language sql as '';
 alter table consumer_starts
   add column if not exists first_offset bigint,
   add column if not exists first_checksum bigint;
+-- This function is never called. It is created last, and so marks its version as complete.
+create or replace function walpost_version_13() returns void language sql as '';
+-- began_late is true if the partition's first bookmark was above offset 0, so the group may never read some aggregates' version 1.
+alter table consumer_starts add column if not exists began_late boolean not null default false;
 -- walpost_valid_utf8 replaces the bytes that are not UTF-8 with U+FFFD: each byte, or each run of them.
 -- Like all functions whose names begin with walpost_, it is a step of receive_record and its companions.
 create or replace function walpost_valid_utf8(bytes bytea, each_byte boolean) returns bytea language sql strict as $$
@@ -408,6 +445,18 @@ begin
   end if;
   return reached;
 end $$;
+-- walpost_check_start refuses an event that would wait for version 1, if the group began its partition above offset 0.
+create or replace function walpost_check_start(e parked_events) returns void language plpgsql as $$
+begin
+  perform from consumer_starts where (consumer, topic, partition) = (e.consumer, e.topic, e.kafka_partition) and began_late;
+  if found then
+    raise sqlstate 'WP002' using
+      message = format('record at %s/%s offset %s: its aggregate begins with version %s, and the group began this partition above offset 0, '
+                       'so version 1 may never arrive', e.topic, e.kafka_partition, e.kafka_offset, e.aggregate_version),
+      hint = 'Set from_beginning to false to begin each aggregate at the first version that arrives, '
+             'or to true to park its events until version 1 arrives.';
+  end if;
+end $$;
 -- walpost_decide_versioned decides on an event with a version and a new id: apply, stale, parked, too_old or gap.
 create or replace function walpost_decide_versioned(e parked_events, parked_as text, replayed boolean, from_beginning boolean)
 returns text language plpgsql as $$
@@ -418,7 +467,10 @@ begin
     return case when reached >= e.aggregate_version then 'stale' else 'parked' end;
   end if;
   if reached is null then
-    if from_beginning and e.aggregate_version > 1 then
+    if from_beginning is not false and e.aggregate_version > 1 then
+      if from_beginning is null then
+        perform walpost_check_start(e);
+      end if;
       reached := walpost_lock_position(e, 0);
     elsif walpost_is_too_old(e, replayed) then
       return 'too_old';
@@ -453,7 +505,7 @@ declare
 begin
   select version into reached from consumer_positions
    where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
-  if coalesce(reached, case when from_beginning then 0 end) = e.aggregate_version - 1 then
+  if coalesce(reached, case when from_beginning is not false then 0 end) = e.aggregate_version - 1 then
     perform walpost_lock_position(e, 0);
     return case when parked_as is null then 'reused' else 'parked' end;
   end if;
@@ -773,6 +825,133 @@ begin
   end loop;
   perform walpost_postpone_blocked(consumer, false);
 end $$;
+-- walpost_join registers the Kafka group for which a consumer works, as Consumer.Join does in Go.
+create or replace function walpost_join(name text, joining text) returns void language plpgsql as $$
+declare
+  registered text;
+begin
+  insert into consumer_groups (consumer, kafka_group) values (name, joining) on conflict do nothing;
+  select kafka_group into registered from consumer_groups where consumer = name;
+  if registered <> joining then
+    raise sqlstate 'WP002' using
+      message = format('the name %L belongs to the consumer group %L, not %L: each group would treat the other''s events as duplicates',
+                       name, registered, joining),
+      hint = format('Give each group its own consumer name. If the group was renamed: delete from consumer_groups where consumer = %L', name);
+  end if;
+end $$;
+-- walpost_check_restart refuses to read a partition again from below the offset at which the consumer began,
+-- because the consumer cannot deduplicate the earlier records.
+create or replace function walpost_check_restart(s consumer_starts, restart bigint, reached bigint)
+returns void language plpgsql as $$
+begin
+  if restart < s.first_offset then
+    raise sqlstate 'WP002' using
+      message = format('%s/%s may have been recreated or truncated, and consumer %L began at offset %s, so it cannot tell which records are new',
+                       s.topic, s.partition, s.consumer, s.first_offset),
+      hint = format('Stop the group, and reset the partition''s offset: to %s if the topic still has the records that the consumer has read, '
+                    'and otherwise as in docs/reference/go-runner.md#recreated-and-truncated-topics.', reached);
+  end if;
+end $$;
+-- walpost_start_warning returns what an operator should know about a partition's start, or null.
+create or replace function walpost_start_warning(bookmark bigint, group_offset bigint, marked boolean, earliest bigint)
+returns text language plpgsql as $$
+declare
+  unread bigint := case when marked or group_offset is null then coalesce(bookmark, group_offset) else group_offset end;
+begin
+  if unread < earliest then
+    return format('the records from offset %s to %s were removed before they were read. Replay their events from the outbox table, '
+                  'and set the topic''s retention above the consumer''s longest downtime', unread, earliest - 1);
+  elsif marked and bookmark is null then
+    return format('the database has no copy of the group''s offset %s, and may lack the effects of earlier records. '
+                  'See docs/reference/go-runner.md#partitions-without-a-bookmark', group_offset);
+  elsif marked and bookmark < group_offset then
+    return format('the database''s bookmark is below the group''s offset %s, as after a restore or a failover. Reading again from offset %s',
+                  group_offset, bookmark);
+  elsif group_offset is null and bookmark > earliest then
+    return format('the group has no offset, so the topic may have been recreated. Reading again from offset %s', earliest);
+  end if;
+  return null;
+end $$;
+-- open_partition decides where an assigned partition starts, and stores that offset as its bookmark. The caller commits
+-- its offsets to Kafka with the mark as their metadata. A marked offset says that effects were committed, but only the bookmark
+-- shows that the database still has them. Any other offset is somebody's decision. Kafka deletes a group's offsets
+-- with their topic, so a partition without one is read again.
+create or replace function open_partition(
+  consumer text, kafka_group text, topic text, partition integer, group_offset bigint, group_metadata text, earliest bigint,
+  out start_offset bigint, out mark text, out warning text
+) language plpgsql as $$
+#variable_conflict use_variable
+declare
+  s      consumer_starts;
+  marked boolean;
+begin
+  perform walpost_check_call(consumer);
+  if (kafka_group <> '' and topic <> '' and partition >= 0 and earliest >= 0) is not true then
+    raise invalid_parameter_value using message = 'open_partition needs a group, a topic, a partition and its earliest offset';
+  end if;
+  perform walpost_join(consumer, kafka_group);
+  insert into consumer_starts (consumer, topic, partition, start_offset, log_offset, tries)
+  values (consumer, topic, partition, -1, -1, 0) on conflict do nothing;
+  select * into s from consumer_starts t where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) for update;
+  s.next_offset := nullif(s.next_offset, -1);
+  group_offset := case when group_offset >= 0 then group_offset end;
+  mark := 'walpost:' || consumer;
+  marked := group_offset is not null and group_metadata is not distinct from mark;
+  start_offset := greatest(case when marked then least(group_offset, s.next_offset) else group_offset end, earliest);
+  warning := topic || '/' || partition || ': ' || walpost_start_warning(s.next_offset, group_offset, marked, earliest);
+  if group_offset is null then
+    perform walpost_check_restart(s, start_offset, s.next_offset);
+  end if;
+  if s.next_offset is null or not marked and (start_offset > s.next_offset or start_offset < s.first_offset) then
+    s.first_offset := case when start_offset > earliest then start_offset else 0 end;
+    s.first_checksum := 0;
+  end if;
+  update consumer_starts t
+     set next_offset = start_offset, first_offset = s.first_offset, first_checksum = s.first_checksum, updated_at = now(),
+         sample_offset = case when marked then s.sample_offset end, -- a Go consumer's sample may be from another log
+         sample_checksum = case when marked then s.sample_checksum end,
+         began_late = start_offset > 0 and (s.next_offset is null or s.began_late)
+   where (t.consumer, t.topic, t.partition) = (consumer, topic, partition);
+end $$;
+-- check_bookmark fails if the database may lack the effects of records below the caller's position.
+create or replace function check_bookmark(consumer text, topic text, partition integer, "position" bigint)
+returns void language plpgsql as $$
+#variable_conflict use_variable
+begin
+  if num_nulls(consumer, topic, partition, "position") > 0 then
+    raise invalid_parameter_value using message = 'a bookmark needs a consumer, a topic, a partition and a position';
+  end if;
+  perform from consumer_starts t
+   where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) and t.next_offset >= "position";
+  if not found then
+    raise sqlstate 'WP001' using
+      message = format('the bookmark of %s/%s is missing or below offset %s, as after a restore or a failover', topic, partition, "position"),
+      hint = 'Roll back, and call open_partition for each assigned partition.';
+  end if;
+end $$;
+-- receive_next is receive_record for an open partition, and moves its bookmark past the record. A former owner of the partition
+-- does not move the bookmark back. A record below the position does, because the client has restarted a truncated or recreated partition.
+create or replace function receive_next(
+  consumer text, "position" bigint, topic text, partition integer, "offset" bigint, key bytea, value bytea,
+  header_names text[], header_values bytea[], record_time timestamptz,
+  from_beginning boolean default true, any_id boolean default false
+) returns setof walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
+#variable_conflict use_variable
+declare
+  s consumer_starts;
+begin
+  update consumer_starts t
+     set next_offset = case when "offset" < "position" then "offset" + 1 else greatest(t.next_offset, "offset" + 1) end, updated_at = now()
+   where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) and t.next_offset >= "position"
+  returning * into s;
+  if not found then
+    perform check_bookmark(consumer, topic, partition, "position");
+  elsif "offset" < "position" then
+    perform walpost_check_restart(s, "offset", "position");
+  end if;
+  return query select * from receive_record(
+    consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, from_beginning, any_id);
+end $$;
 -- walpost_is_known is true if the tables have an event, a position or a group of the consumer. A floor does not count,
 -- because a sweep creates one for any name. The first query needs only the privileges of a sweep.
 create or replace function walpost_is_known(name text) returns boolean language plpgsql as $$
@@ -1001,6 +1180,9 @@ begin
   delete from consumer_starts t where t.consumer = consumer;
   delete from consumer_groups t where t.consumer = consumer;
 end $$;
+do $walpost$ begin
+  perform set_config('walpost.existing', array(select to_regclass(name)::oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name)::text, false);
+end $walpost$;
 -- consumer_health counts the unresolved parked events.
 create or replace view consumer_health as
 select consumer, reason, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds
@@ -1018,7 +1200,24 @@ select consumer, reason, event_type, error, count(*) as events, extract(epoch fr
            and not exists (select from processed_events p where (p.consumer, p.event_id) = (e.consumer, e.event_id) offset 0)
        ) failures
  group by consumer, reason, event_type, error;
--- The roles that may call receive_record may call the internal functions, retry_events and skip_event.
+do $walpost$ -- Default privileges must not open a new table or view to anonymous clients.
+declare
+  existing oid[] := nullif(current_setting('walpost.existing', true), '');
+  command  text;
+begin
+  for command in
+    with created as (select to_regclass(name)::oid as oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name except select unnest(existing))
+    select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
+      from pg_class, aclexplode(relacl)
+     where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+       and oid in (select oid from created union select objid from created join pg_depend on refobjid = oid
+                    where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i')
+  loop
+    execute command;
+  end loop;
+  perform set_config('walpost.existing', '', false);
+end $walpost$;
+-- The roles that may call receive_record may call the internal functions, and those that were added after it.
 do $$
 declare
   statement text;
@@ -1027,7 +1226,8 @@ begin
     select format('grant execute on function %s to %s', other.oid::regprocedure, case grantee when 0 then 'public' else grantee::regrole::text end)
       from pg_proc model join pg_proc other using (pronamespace, proowner, prokind), aclexplode(coalesce(model.proacl, acldefault('f', model.proowner)))
      where model.proname = 'receive_record' and model.prorettype = pg_typeof(null::walpost_event) and other.proacl is not null
-       and (starts_with(other.proname, 'walpost_') or other.proname in ('retry_events', 'skip_event'))
+       and (starts_with(other.proname, 'walpost_')
+            or other.proname in ('retry_events', 'skip_event', 'open_partition', 'receive_next', 'check_bookmark'))
   loop
     execute statement;
   end loop;
@@ -1046,19 +1246,8 @@ begin
   end loop;
 end $$;
 -- This function is never called. It is created last, and so marks its version as complete.
-create or replace function walpost_version_13() returns void language sql as '';
-
--- Default privileges must not open new tables and views to anonymous clients.
-do $revoke$ declare command text; begin for command in
-  select distinct format('revoke all on table %s from %s', oid::regclass, case when grantee = 0 then 'PUBLIC' else grantee::regrole::text end)
-    from pg_class, aclexplode(relacl)
-   where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
-     and oid in (select oid from pg_class where relnamespace = (select oid from pg_namespace where nspname = current_schema())
-       and relname in ('processed_events', 'consumer_positions', 'parked_events', 'parked_events_seq_seq', 'consumer_floors',
-                       'consumer_starts', 'consumer_groups', 'consumer_health', 'consumer_failures')
-       and oid <> all (current_setting('walpost.existing')::oid[]))
-loop execute command; end loop; end $revoke$;
+create or replace function walpost_version_14() returns void language sql as '';
 
 -- A migration tool may run further migrations in this transaction.
 perform set_config('lock_timeout', callers_timeout, true);
-end $walpost_$;
+end $walpost__$;
