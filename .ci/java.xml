@@ -9,5 +9,6 @@
     <module>../clients/spring</module>
     <module>../docs/examples/java</module>
     <module>../docs/examples/java/spring</module>
+    <module>../test/bench/testdata/spring</module>
   </modules>
 </project>

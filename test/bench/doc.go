@@ -72,7 +72,8 @@
 // a million rows or more, and 10 million need 6 GB in TMPDIR. The parts restart, snapshot, poll and marks publish one
 // shared backlog, the first two with a kill after three quarters, and check the topic for missing and doubled events.
 //
-// -application and -workers measure the library, without a relay or TLS.
+// -application and -workers measure the library, without a relay or TLS. -packages does so for the Python and Spring
+// packages, as docs/benchmarks.md describes. The programs that run their handlers alone are in testdata.
 //
 // # Optimizations that do not help
 //

@@ -89,13 +89,13 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.IntVar(&opt.runs, "repeat", 1, fmt.Sprint("the number of rounds; for single, poll and -handover the default is ", pairedRounds))
 	flags.IntVar(&opt.debeziumRounds, "debezium-rounds", 0, "Debezium drains a backlog only in so many of the last rounds; 0 in all")
 	flags.IntVar(&opt.runs, "runs", 1, "the same as -repeat")
-	flags.IntVar(&opt.events, "events", 500_000, "rows of the backlog, 100 in a transaction")
+	flags.IntVar(&opt.events, "events", 500_000, "rows of the backlog, 100 in a transaction; with -packages the default is 10000")
 	flags.IntVar(&opt.published, "published", 0, "rows that are in the table, and published, before the phase poll begins")
 	flags.IntVar(&opt.single, "single", 250_000, "transactions of one row")
 	flags.IntVar(&opt.big, "big", 1_000_000, "rows of the one large transaction, or of the update of -busy")
 	flags.DurationVar(&opt.latency, "latency", 30*time.Second, "how long latency is measured, 0 not at all; with -far the default is 3s, with -busy 10s, with -effect 8s")
 	flags.DurationVar(&opt.away, "away", 0, "stop Kafka for so long while the rows of -events are written, look at the relay's memory, and measure nothing else that -only does not name; 0 not at all")
-	flags.IntVar(&opt.warmUp, "warm-up", 100_000, "rows that are drained before, so that the broker is warm; 0 none")
+	flags.IntVar(&opt.warmUp, "warm-up", 100_000, "rows that are drained before, so that the broker is warm; 0 none; with -packages the default is 10000")
 	flags.StringVar(&opt.other, "other", "", "another walpost binary, which drains the same backlogs in each round and is compared with this build; in single, poll and -handover it replaces the baseline commit; use -repeat 20 or more, or 6 with -size")
 	flags.BoolVar(&opt.tls, "tls", true, "readers and relays connect to PostgreSQL over TLS")
 	flags.StringVar(&opt.baseline, "baseline", "", "results to compare with; the exit code is 1 if ratios or counts are worse")
@@ -106,7 +106,7 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.StringVar(&opt.profiles, "profile", "", "folder for a CPU profile of each run of the product into Kafka; profiling costs a few percent")
 	flags.BoolVar(&opt.ownReader, "own-reader", false, "measure the limit without pg_recvlogical")
 	flags.Func("against", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; tuned: only the tuned one does; small-heap: the tuned one does with a heap of 256 MB; converters: walpost does with four connector files; converters,debezium: both do with these files; cloudevents: walpost does with CloudEvents and a filtered topic", opt.setAgainst)
-	flags.Func("only", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; with -far: "+strings.Join(farParts, ", ")+"; with -busy: "+strings.Join(busyParts, ", ")+"; with -size: "+strings.Join(sizeParts, ", "), func(list string) error {
+	flags.Func("only", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; with -far: "+strings.Join(farParts, ", ")+"; with -busy: "+strings.Join(busyParts, ", ")+"; with -size: "+strings.Join(sizeParts, ", ")+"; with -packages: python, spring", func(list string) error {
 		opt.only = strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 		return nil
 	})
@@ -160,6 +160,12 @@ func (o *options) selectScenarios(given []string) error {
 		}
 		if !slices.Contains(given, "latency") {
 			o.latency = s.window
+		}
+		if s.events > 0 && !slices.Contains(given, "events") {
+			o.events = s.events
+		}
+		if s.events > 0 && !slices.Contains(given, "warm-up") {
+			o.warmUp = s.events
 		}
 		if len(o.only) == 0 {
 			o.only = s.parts

@@ -21,6 +21,7 @@ func TestFlagsSelectScenarios(t *testing.T) {
 		"-away 1s -growth":          "away growth",
 		"-application -only single": "single application insert require-event",
 		"-far -only backlog":        "far",
+		"-packages -only spring":    "packages",
 		"-workers":                  "workers",
 		"-page":                     "single effect handover trips application insert require-event far far far cleanup busy",
 		"-page -quick":              "single effect handover trips application insert require-event far far far cleanup busy",
