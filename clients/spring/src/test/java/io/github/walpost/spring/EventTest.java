@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException
 import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.util.UUID;
+import java.util.regex.Pattern;
 import org.apache.kafka.common.header.internals.RecordHeaders;
 import org.junit.jupiter.api.Test;
 import org.springframework.core.io.ClassPathResource;
@@ -41,7 +42,8 @@ class EventTest {
 
     @Test
     void theBundledSqlHasTheRequiredVersion() throws Exception {
-        assertThat(new ClassPathResource("walpost/consumer.sql").getContentAsString(StandardCharsets.UTF_8))
-                .contains("walpost_version_" + ConsumerSql.VERSION).doesNotContain("walpost_version_" + (ConsumerSql.VERSION + 1));
+        String script = new ClassPathResource("walpost/consumer.sql").getContentAsString(StandardCharsets.UTF_8);
+        assertThat(Pattern.compile("function walpost_version_(\\d+)").matcher(script).results().mapToInt(match -> Integer.parseInt(match.group(1))).max())
+                .hasValue(ConsumerSql.VERSION);
     }
 }

@@ -12,9 +12,11 @@ import org.springframework.boot.jdbc.test.autoconfigure.JdbcTest;
 import org.springframework.context.annotation.Import;
 import org.springframework.test.context.DynamicPropertyRegistry;
 import org.springframework.test.context.DynamicPropertySource;
+import org.springframework.transaction.annotation.Transactional;
 
 /** Checks that Spring Boot's database slices have the Outbox bean, and roll its events back. */
 class SliceIT {
+    @Transactional
     @Import(OutboxTester.class)
     @AutoConfigureTestDatabase(replace = AutoConfigureTestDatabase.Replace.NONE)
     abstract static class Slice {
