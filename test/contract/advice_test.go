@@ -59,7 +59,7 @@ func TestLoadedAggregate(t *testing.T) {
 	must.OK(t, err)
 	for name, run := range map[string][]string{
 		"Python SQLAlchemy": {"python3", filepath.Join(here, "loaded.py"), "{home}"},
-		"Java JPA":          {"java", "-XX:TieredStopAtLevel=1", "-cp", "{home}/target/classes:{home}/target/lib/*", filepath.Join(here, "Loaded.java")},
+		"Spring JPA":        {"java", "-XX:TieredStopAtLevel=1", "-cp", springClassPath, filepath.Join(here, "Loaded.java")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -67,13 +67,13 @@ func TestLoadedAggregate(t *testing.T) {
 			e.run = run
 			a := newArena(t, e.prepare(t))
 			var args []string
-			if name == "Java JPA" {
+			if name == "Spring JPA" {
 				u, err := url.Parse(a.url)
 				must.OK(t, err)
 				password, _ := u.User.Password()
 				args = []string{
 					"--spring.datasource.url=jdbc:postgresql://" + u.Host + u.Path + "?" + u.RawQuery, "--spring.datasource.username=" + u.User.Username(),
-					"--spring.datasource.password=" + password, "--spring.jpa.hibernate.ddl-auto=none", "--logging.level.root=warn",
+					"--spring.datasource.password=" + password, "--walpost.auto-startup=false",
 				}
 			}
 			if err := a.start(args...).exit(0); err != nil {

@@ -59,7 +59,7 @@ func TestExamplesLoseNoEffect(t *testing.T) {
 			a.checkMissingTopic(consumer)
 			a.checkHiddenFailures(consumer, handler.failing)
 			a.checkTombstone(consumer)
-			if e.name == "Java Spring Kafka" {
+			if e.name == "Spring JDBC" {
 				a.checkACLDenial(consumer)
 				a.checkFencing(consumer)
 			}

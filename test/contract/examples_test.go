@@ -15,6 +15,7 @@ type example struct {
 	// to the cache of the test kit, under a name made of its content, and install
 	// runs there, once. In install, run and env {home} is that copy.
 	dir     string
+	only    []string // if set, the files and folders of dir that belong to the example
 	install [][]string
 	run     []string
 	env     []string
@@ -38,21 +39,8 @@ var examples = []example{
 		install: [][]string{{"mvn", "-q", "-B", "compile"}},
 		run:     []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "{home}/target/classes:{home}/target/lib/*", "example.jdbc.JdbcExample"},
 	},
-	{
-		name:    "Java Spring Kafka", // its writer is JdbcTemplateExample
-		needs:   []string{"java", "javac", "mvn"},
-		dir:     "docs/examples/java",
-		install: [][]string{{"mvn", "-q", "-B", "compile"}},
-		run:     []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "{home}/target/classes:{home}/target/lib/*", "example.spring.SpringKafkaExample"},
-	},
-	{
-		name:      "Java JPA",
-		needs:     []string{"java", "javac", "mvn"},
-		dir:       "docs/examples/java",
-		install:   [][]string{{"mvn", "-q", "-B", "compile"}},
-		run:       []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "{home}/target/classes:{home}/target/lib/*", "example.jpa.JpaExample"},
-		writeOnly: true,
-	},
+	springExample("Spring JDBC", "example.template.JdbcTemplateExample"),
+	springExample("Spring JPA", "example.jpa.JpaExample"),
 	{
 		name:    "Python psycopg",
 		needs:   []string{"python3", "pip3"},

@@ -38,16 +38,16 @@ var carelessHandlers = map[string]handlerEdit{
 			}`},
 		failing: []string{"error-in-retry"},
 	},
-	"Java Spring Kafka": {
-		file: "docs/examples/java/src/main/java/example/spring/SpringKafkaExample.java",
-		after: map[string]string{"amount).update();": `
-			try { jdbc.sql("call audit()").update(); } catch (org.springframework.dao.DuplicateKeyException ignored) { }
-			if (event.get("aggregate_id").equals("error")) throw new StackOverflowError();
-			if (event.get("aggregate_id").equals("rollback-only")) {
-				try {
-					transaction.executeWithoutResult(inner -> { throw new IllegalStateException(); });
-				} catch (IllegalStateException ignored) { }
-			}`},
+	"Spring JDBC": {
+		file: springSources + "/template/JdbcTemplateExample.java",
+		after: map[string]string{"deposit.amount());": `
+			try { jdbc.update("call audit()"); } catch (org.springframework.dao.DuplicateKeyException ignored) { }` + carelessSpringCode},
+		failing: []string{"error", "rollback-only"},
+	},
+	"Spring JPA": {
+		file: springSources + "/jpa/JpaExample.java",
+		after: map[string]string{"entities.persist(view);": `
+			try { entities.createNativeQuery("call audit()").executeUpdate(); } catch (org.hibernate.exception.ConstraintViolationException ignored) { }` + carelessSpringCode},
 		failing: []string{"error", "rollback-only"},
 	},
 	"Python psycopg": {

@@ -45,7 +45,7 @@ func (e example) prepare(t *testing.T) command {
 	must.OK(t, err)
 	ctx := testkit.Context(t)
 	home, err := cache.Once(ctx, "example-"+filepath.Base(e.dir)+"-"+key, func(dir string) error {
-		if err := copyExample(source, dir); err != nil {
+		if err := copyExample(source, dir, e.only...); err != nil {
 			return err
 		}
 		for _, args := range e.install {
@@ -85,7 +85,7 @@ func inHome(texts []string, home string) []string {
 // key is made of the files' names and content, and how they are installed.
 func (e example) key(source string) (string, error) {
 	parts := [][]byte{[]byte(fmt.Sprint(e.install, e.env))}
-	err := walkExample(source, func(name string) error {
+	err := walkExample(source, e.only, func(name string) error {
 		content, err := os.ReadFile(filepath.Join(source, name))
 		parts = append(parts, []byte(name), content)
 		return err
@@ -96,8 +96,8 @@ func (e example) key(source string) (string, error) {
 	return fetch.Key(parts...), err
 }
 
-func copyExample(source, dir string) error {
-	return walkExample(source, func(name string) error {
+func copyExample(source, dir string, only ...string) error {
+	return walkExample(source, only, func(name string) error {
 		content, err := os.ReadFile(filepath.Join(source, name))
 		if err != nil {
 			return err
@@ -110,8 +110,21 @@ func copyExample(source, dir string) error {
 	})
 }
 
-func walkExample(source string, visit func(name string) error) error {
-	return filepath.WalkDir(source, func(path string, d fs.DirEntry, err error) error {
+// walkExample visits the files of source, or only those of the given parts.
+func walkExample(source string, only []string, visit func(name string) error) error {
+	if len(only) == 0 {
+		return walkPart(source, ".", visit)
+	}
+	for _, part := range only {
+		if err := walkPart(source, part, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func walkPart(source, part string, visit func(name string) error) error {
+	return filepath.WalkDir(filepath.Join(source, part), func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err

@@ -48,7 +48,7 @@ func TestRequireEventWithFrameworks(t *testing.T) {
 	for name, run := range map[string][]string{
 		"Python SQLAlchemy": {"python3", filepath.Join(here, "guarded.py"), "{home}"},
 		"Node.js":           {"node", filepath.Join(here, "guarded.mjs"), "{home}"},
-		"Java JPA":          {"java", "-XX:TieredStopAtLevel=1", "-cp", "{home}/target/classes:{home}/target/lib/*", filepath.Join(here, "Guarded.java")},
+		"Spring JPA":        {"java", "-XX:TieredStopAtLevel=1", "-cp", springClassPath, filepath.Join(here, "Guarded.java")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
