@@ -17,7 +17,7 @@ public class Guarded {
             values (gen_random_uuid(), 'account', 'acct-0', 'Deposited', '{}', now())""";
 
     public static void main(String[] args) {
-        try (var context = SpringApplication.run(JpaExample.class, "--walpost.auto-startup=false")) {
+        try (var context = SpringApplication.run(JpaExample.class, "--walpost.auto-startup=false", "--walpost.consumers.view.topics=unused")) {
             var entities = context.getBean(EntityManager.class);
             var jdbc = context.getBean(JdbcTemplate.class);
             var transaction = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
