@@ -122,7 +122,7 @@ func (c *Consumer) stateQuery(m *Message, cl *claim) rowQuery {
 	args := []any{c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID, m.known()}
 	dest := []any{&cl.position, &cl.othersSince, &cl.parkedFor, &cl.oldSnapshot, &cl.belowFloor}
 	if c.checksVersion(m) {
-		return rowQuery{c.sql.versionedState, args, append(dest, &cl.maybeSwept)}
+		return rowQuery{c.sql.versionedState, args, append(dest, &cl.maybeSwept, &cl.followsUnversioned)}
 	}
 	return rowQuery{c.sql.state, append(args, c.opt.Floor.Seconds()), dest}
 }

@@ -28,6 +28,8 @@ type claim struct {
 	maybeSwept   bool // a sweep may have deleted the event's id
 	oldSnapshot  bool // the transaction cannot see events that were parked since it began
 
+	followsUnversioned bool // the aggregate's earliest other parked event has no version
+
 	verdict verdict
 }
 
@@ -54,6 +56,8 @@ func (c *Consumer) decide(m *Message, cl *claim, releasing bool) verdict {
 	case cl.belowFloor && (!versioned || cl.newAggregate): // a known aggregate's next version is new at any age
 		return isTooOld
 	case !versioned && cl.othersSince != nil && m.AggregateID != "":
+		return isHeld
+	case cl.followsUnversioned && !cl.wasParked() && (m.Version == 1 || cl.newAggregate): // that event may be version 0
 		return isHeld
 	}
 	return isNext

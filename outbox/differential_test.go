@@ -35,7 +35,12 @@ func TestDifferentialDeliveries(t *testing.T) {
 		b.exec(`truncate effects, processed_events, consumer_positions, parked_events, consumer_floors`)
 		w := newTwins(b, *differentialSeed+uint64(n))
 		for range deliveriesPerSeed {
-			outcomes[w.deliver(w.nextMessage())]++
+			m := w.nextMessage()
+			outcome := w.deliver(m)
+			if outcome == "gap held" && m.Version > 0 {
+				outcome = "first version held"
+			}
+			outcomes[outcome]++
 			switch w.random.IntN(60) {
 			case 0:
 				w.sweep()
@@ -49,7 +54,7 @@ func TestDifferentialDeliveries(t *testing.T) {
 		w.retry()
 	}
 	t.Log(outcomes)
-	for _, outcome := range []string{"apply", "duplicate", "stale", "gap gap", "gap held", "gap failed", "gap too_old", "skipped", "not next"} {
+	for _, outcome := range []string{"apply", "duplicate", "stale", "gap gap", "gap held", "first version held", "gap failed", "gap too_old", "skipped", "not next"} {
 		if outcomes[outcome] == 0 {
 			t.Errorf("no delivery had the outcome %q", outcome)
 		}
@@ -81,7 +86,7 @@ func newTwins(b *bench, seed uint64) *twins {
 // newMessage creates an aggregate's next event, or rarely a second event of its last version.
 func (w *twins) newMessage() Message {
 	r := w.random
-	kind := pick(r, "versioned", "versioned", "versioned", "plain", "plain", "mixed", "mixed", "")
+	kind := pick(r, "versioned", "versioned", "versioned", "plain", "plain", "mixed", "mixed", "from zero", "")
 	key := ""
 	if kind != "" {
 		key = fmt.Sprint(kind, len(w.sent)/50+r.IntN(2))
@@ -97,10 +102,15 @@ func (w *twins) newMessage() Message {
 		}
 		pairs = append(pairs, "aggregateVersion", fmt.Sprint(w.versions[key]))
 	}
+	isZero := kind == "from zero" && w.versions[key] == 0
+	if kind == "from zero" {
+		pairs = append(pairs, "aggregateVersion", fmt.Sprint(w.versions[key]))
+		w.versions[key]++
+	}
 	record := Record{Topic: "outbox.event.order", Partition: 2, Offset: r.Int64(), Key: []byte(key), Time: pick(r, at, at, time.Time{})}
 	record.Value = binary.BigEndian.AppendUint64(nil, r.Uint64())
 	m := must(ParseWith(record, headers(pairs...), ParseOptions{AnyID: true}))
-	if r.IntN(10) == 0 {
+	if r.IntN(10) == 0 || isZero && r.IntN(2) == 0 {
 		w.failing[m.ID] = 1 + r.IntN(2)
 	}
 	return m

@@ -18,6 +18,7 @@ on conflict (consumer, aggregate_type, aggregate_id) do nothing`
 	lockOthersSQL = `select count(*) from (
   select from {schema}parked_events where consumer = $1 and aggregate_type = $2 and aggregate_id = $3
      and resolved_at is null and reason <> 'too_old' and event_id <> $4::uuid order by aggregate_version, seq limit 1 for share) others`
+	lockEarliestSQL = `select (` + earliestUnversionedSQL + ` for share) is true`
 	insertParkedSQL = `insert into {schema}parked_events as p (consumer, event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
   occurred_at, tenant_id, traceparent, tracestate, topic, kafka_partition, kafka_offset, record_time, key, value, headers, reason, error, attempts)
 values ($1, $2::uuid, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18::jsonb, $19, $20, $21)
@@ -49,6 +50,8 @@ func (c *Consumer) recheckAndPark(ctx context.Context, tx transaction, m *Messag
 	err := c.recheckID(ctx, tx, m, reused)
 	switch {
 	case err != nil || reason == Age:
+	case c.checksVersion(m) && reason == Behind:
+		err = c.recheckFirstVersion(ctx, tx, m)
 	case c.checksVersion(m):
 		err = c.recheckPosition(ctx, tx, m, reason)
 	case reason == Behind:
@@ -99,6 +102,20 @@ func (c *Consumer) recheckPosition(ctx context.Context, tx transaction, m *Messa
 		return errChanged
 	}
 	return nil
+}
+
+// recheckFirstVersion locks the aggregate's earliest parked event and then its position. It returns errChanged
+// unless that event has no version, and the message is the next version.
+func (c *Consumer) recheckFirstVersion(ctx context.Context, tx transaction, m *Message) error {
+	var follows bool
+	err := tx.queryRow(ctx, c.sql.fill(lockEarliestSQL), c.opt.Name, m.ID.String(), m.AggregateType, m.AggregateID).Scan(&follows)
+	switch {
+	case err != nil:
+		return err
+	case !follows:
+		return errChanged
+	}
+	return c.recheckPosition(ctx, tx, m, Behind)
 }
 
 // recheckOthers locks another parked event of the aggregate, and returns errChanged if there is none.

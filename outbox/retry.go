@@ -23,6 +23,10 @@ const takeDueSQL = `with ready as not materialized (
            select from {schema}consumer_positions p
             where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
               and p.version < e.aggregate_version - 1 offset 0)
+           or ` + isFirstVersionSQL + ` and (
+           select o.aggregate_version is null from {schema}parked_events o
+            where (o.consumer, o.aggregate_type, o.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+              and o.resolved_at is null and o.reason <> 'too_old' order by o.seq limit 1)
          end
 ), due as (
   (select place from ready where reason in ('gap', 'held') order by next_attempt_at desc)

@@ -61,6 +61,10 @@ select exists (select from claimed), false, true`
       and resolved_at is null and event_id <> $2::uuid and reason <> 'too_old' order by aggregate_version, seq limit 1),
   coalesce((select reason from {schema}parked_events` + whereUnresolved + `), '')`
 
+	// earliestUnversionedSQL returns whether the aggregate's earliest parked event, other than the event itself, has no version.
+	earliestUnversionedSQL = `select aggregate_version is null from {schema}parked_events where consumer = $1 and aggregate_type = $3 and aggregate_id = $4
+      and resolved_at is null and event_id <> $2::uuid and reason <> 'too_old' order by seq limit 1`
+
 	// stateSQL reads the state of an event and its aggregate. It is a separate statement, so that it sees what was committed
 	// while the claim waited. The floor is also checked by the clock, which is the same in every isolation level.
 	stateSQL = `select` + stateColumns + `,
@@ -70,11 +74,12 @@ select exists (select from claimed), false, true`
       (select floor from {schema}consumer_floors where consumer = $1), '-infinity')`
 
 	// versionedStateSQL is stateSQL for an event whose version counts. Only a sweep of positions makes such an event
-	// too old. The last column is true if a sweep may have deleted its id.
+	// too old. The last columns are true if a sweep may have deleted its id, and if the earliest parked event has no version.
 	versionedStateSQL = `select` + stateColumns + `,
   current_setting('transaction_isolation') <> 'read committed',
   coalesce($5::timestamptz, '-infinity') < coalesce(f.positions, '-infinity'),
-  coalesce($5::timestamptz, '-infinity') < coalesce(f.floor, '-infinity')
+  coalesce($5::timestamptz, '-infinity') < coalesce(f.floor, '-infinity'),
+  (` + earliestUnversionedSQL + `) is true
   from (select) one left join {schema}consumer_floors f on f.consumer = $1`
 
 	// peekSQL reads whether the id is stored, the state, and whether a sweep may have deleted the id.

@@ -65,12 +65,35 @@ begin
   end if;
 end $$;
 
--- walpost_decide_versioned decides on an event with a version and a new id: apply, stale, parked, too_old or gap.
+-- walpost_follows_unversioned is true if the earliest parked event of e's aggregate has no version. It then locks that event,
+-- and so waits for an instance that is releasing the aggregate.
+create or replace function {schema}walpost_follows_unversioned(e {schema}parked_events) returns boolean language plpgsql as $$
+declare
+  unversioned boolean;
+begin
+  select aggregate_version is null into unversioned from {schema}parked_events
+   where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+     and resolved_at is null and reason <> 'too_old' order by seq limit 1;
+  if unversioned then
+    select aggregate_version is null into unversioned from {schema}parked_events
+     where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+       and resolved_at is null and reason <> 'too_old' order by seq limit 1 for share;
+  end if;
+  return unversioned is true;
+end $$;
+
+-- walpost_decide_versioned decides on an event with a version and a new id: apply, stale, parked, too_old, held or gap.
+-- An aggregate's first version is held behind an event without one, which may be its version 0.
 create or replace function {schema}walpost_decide_versioned(e {schema}parked_events, parked_as text, replayed boolean, from_beginning boolean)
 returns text language plpgsql as $$
 declare
-  reached bigint := {schema}walpost_lock_position(e, null);
+  held    boolean := false;
+  reached bigint;
 begin
+  if e.aggregate_version = 1 then -- parked rows are locked before the position
+    held := {schema}walpost_follows_unversioned(e);
+  end if;
+  reached := {schema}walpost_lock_position(e, null);
   if parked_as <> 'gap' then
     return case when reached >= e.aggregate_version then 'stale' else 'parked' end;
   end if;
@@ -83,10 +106,14 @@ begin
     elsif {schema}walpost_is_too_old(e, replayed) then
       return 'too_old';
     else
+      if e.aggregate_version > 1 then
+        held := {schema}walpost_follows_unversioned(e);
+      end if;
       reached := {schema}walpost_lock_position(e, e.aggregate_version - 1);
     end if;
   end if;
-  return case when reached >= e.aggregate_version then 'stale' when reached = e.aggregate_version - 1 then 'apply' else 'gap' end;
+  return case when reached >= e.aggregate_version then 'stale' when reached < e.aggregate_version - 1 then 'gap'
+              when held and parked_as is null then 'held' else 'apply' end;
 end $$;
 
 -- walpost_decide_unversioned decides on an event without a version and with a new id: apply, parked, too_old or held.

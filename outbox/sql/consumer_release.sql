@@ -1,5 +1,11 @@
+-- walpost_is_first_version is true for a parked event that begins its aggregate's versions, and so waits while the aggregate's
+-- earliest parked event has no version. No other version is ever held. continue_at ends the wait by setting the reason gap.
+create or replace function {schema}walpost_is_first_version(version bigint, reason text) returns boolean language sql immutable as $$
+  select reason = 'held' or version = 1 and reason <> 'gap'
+$$;
+
 -- walpost_lock_next locks the next parked event of e's aggregate, or returns null if that is not ready or another instance has it.
--- An event without a version follows all that were parked before it; the others follow only lower versions.
+-- An event without a version follows all that were parked before it; the others follow only lower versions, except the first.
 -- from_seq and from_version skip the events of either kind that this transaction has released.
 create or replace function {schema}walpost_lock_next(e {schema}parked_events, retrying boolean, from_seq bigint, from_version bigint)
 returns {schema}parked_events language plpgsql as $$
@@ -12,15 +18,19 @@ begin
     candidates := array[e.event_id];
   else
     with waiting as not materialized (
-      select event_id, aggregate_version, seq from {schema}parked_events
+      select event_id, aggregate_version, reason, seq from {schema}parked_events
        where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
          and resolved_at is null and reason <> 'too_old'
     ), unversioned as (
       select * from waiting where aggregate_version is null and seq >= from_seq order by aggregate_version, seq limit 1
+    ), earliest as (
+      select event_id from unversioned where seq = (select seq from waiting where seq >= from_seq order by seq limit 1)
+    ), lowest as (
+      select * from waiting where aggregate_version >= from_version order by aggregate_version, seq limit 1
     )
     select array[
-      (select event_id from unversioned where seq = (select seq from waiting where seq >= from_seq order by seq limit 1)),
-      (select event_id from waiting where aggregate_version >= from_version order by aggregate_version, seq limit 1)
+      (select event_id from earliest),
+      (select event_id from lowest where not ({schema}walpost_is_first_version(aggregate_version, reason) and exists (select from earliest)))
     ] into candidates;
   end if;
   foreach candidate in array array_remove(candidates, null) loop
@@ -104,6 +114,10 @@ language sql stable as $$
            select from {schema}consumer_positions p
             where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
               and p.version < e.aggregate_version - 1 offset 0)
+           or {schema}walpost_is_first_version(e.aggregate_version, e.reason) and (
+           select o.aggregate_version is null from {schema}parked_events o
+            where (o.consumer, o.aggregate_type, o.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+              and o.resolved_at is null and o.reason <> 'too_old' order by o.seq limit 1)
          end
     from {schema}parked_events e
    where e.consumer = for_consumer and e.resolved_at is null and e.next_attempt_at <= now()
