@@ -185,3 +185,30 @@ func TestDeliveryBesidePostponing(t *testing.T) {
 		}
 	})
 }
+
+// TestContinueAtFirstIsLinear has statistics from before the events were parked.
+func TestContinueAtFirstIsLinear(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	const aggregates = 500
+	const singles = insertParkedRows + `n, 2, 'gap', now() from generate_series(1, 500) n;`
+	b.exec(`alter table parked_events set (autovacuum_enabled = off)`)
+	for name, before := range map[string]string{
+		"no":       "",
+		"parked":   insertParkedRows + `'plain', null, 'failed', now();`,
+		"resolved": singles + `update parked_events set resolved_at = now();`,
+	} {
+		b.exec(`truncate parked_events, consumer_positions;` + before + `analyze parked_events, consumer_positions;` + singles)
+		b.exec(`insert into consumer_positions select consumer, aggregate_type, aggregate_id, 0 from parked_events on conflict do nothing`)
+		rows := b.rowsRead(func(c *Consumer) {
+			var released int
+			must(0, c.queryRow(b.ctx, "continue", `select continue_at_first('billing')`, nil, &released))
+			if released != aggregates {
+				t.Errorf("%d aggregates continue", released)
+			}
+		})
+		if rows > 20*aggregates {
+			t.Errorf("after an ANALYZE with %s events, it reads %d rows for each aggregate", name, rows/aggregates)
+		}
+	}
+}

@@ -151,13 +151,16 @@ begin
   end loop;
 end $$;
 
--- continue_at gives up the versions before a parked event, and makes that event due.
-create or replace function {schema}continue_at(for_consumer text, at_event uuid) returns void language plpgsql as $$
+-- continue_at gives up the versions before a parked event, and makes that event due. The settings, the sort order
+-- and "is true" keep it from reading all parked events while the statistics are stale.
+create or replace function {schema}continue_at(for_consumer text, at_event uuid) returns void language plpgsql
+set jit = off set enable_seqscan = off set enable_sort = off as $$
 #variable_conflict use_column
 declare
-  e {schema}parked_events;
+  e       {schema}parked_events;
+  earlier {schema}parked_events;
 begin
-  select * into e from {schema}parked_events where consumer = for_consumer and event_id = at_event and resolved_at is null;
+  select * into e from {schema}parked_events where consumer = for_consumer and event_id = at_event and (resolved_at is null) is true;
   if e.aggregate_version is null then
     raise exception 'consumer % has no parked event % with a version', for_consumer, at_event using errcode = 'no_data_found',
       hint = 'See what waits: select * from parked_events where resolved_at is null';
@@ -165,19 +168,24 @@ begin
   insert into {schema}consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
   values (for_consumer, e.aggregate_type, e.aggregate_id, e.aggregate_version - 1)
   on conflict (consumer, aggregate_type, aggregate_id) do update set version = greatest(p.version, excluded.version), updated_at = now();
-  update {schema}parked_events set resolved_at = now(), resolved_by = session_user, resolution = 'discarded: the aggregate goes on at ' || at_event
-   where consumer = for_consumer and aggregate_type = e.aggregate_type and aggregate_id = e.aggregate_id
-     and aggregate_version < e.aggregate_version and resolved_at is null;
+  for earlier in
+    select * from {schema}parked_events
+     where consumer = for_consumer and aggregate_type = e.aggregate_type and aggregate_id = e.aggregate_id
+       and aggregate_version < e.aggregate_version and resolved_at is null order by aggregate_version, seq for update
+  loop
+    perform {schema}walpost_resolve(earlier, 'discarded: the aggregate goes on at ' || at_event);
+  end loop;
   update {schema}parked_events set reason = 'gap', next_attempt_at = now(), begun = 0
-   where consumer = for_consumer and event_id = at_event and resolved_at is null;
+   where consumer = for_consumer and event_id = at_event and (resolved_at is null) is true;
 end $$;
 
 -- continue_at_first calls continue_at for each aggregate that waits for its first versions, and returns their number.
-create or replace function {schema}continue_at_first(for_consumer text) returns bigint language sql as $$
+create or replace function {schema}continue_at_first(for_consumer text) returns bigint language sql set jit = off set enable_seqscan = off as $$
   select count({schema}continue_at(for_consumer, e.event_id)) -- of each aggregate whose beginning is missing
     from (select distinct on (aggregate_type, aggregate_id) * from {schema}parked_events
            where consumer = for_consumer and resolved_at is null and aggregate_version is not null
            order by aggregate_type, aggregate_id, aggregate_version, seq) e
-    join {schema}consumer_positions p using (consumer, aggregate_type, aggregate_id)
-   where p.version = 0 and e.aggregate_version > 1 and e.reason = 'gap'
+   where e.aggregate_version > 1 and e.reason = 'gap' and (
+           select version from {schema}consumer_positions p
+            where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)) = 0
 $$;
