@@ -1,7 +1,7 @@
 -- Generated from outbox/sql. Do not edit.
 -- The tables that let a consumer apply each event once, version 14. Run this script in the database
 -- that each consumer writes to, which need not be the outbox database. It is safe to run again.
-do $walpost_$ declare callers_timeout text := current_setting('lock_timeout'); begin
+do $walpost__$ declare callers_timeout text := current_setting('lock_timeout'); begin
 -- A newer version's functions also serve older consumers.
 if exists (select from pg_proc join pg_class on relnamespace = pronamespace
             where pg_class.oid = to_regclass('processed_events') and proname = 'walpost_version_15') then
@@ -20,12 +20,8 @@ do $walpost$ begin
              'To carry its ids over, follow docs/reference/consumer-repairs.md before you start the consumer.';
   end if;
 end $walpost$;
-do $walpost$ begin perform set_config('walpost.existing', array(
-  select oid from pg_class where relnamespace = (select oid from pg_namespace where nspname = current_schema())
-       and relname in ('processed_events', 'consumer_positions', 'parked_events', 'parked_events_seq_seq', 'consumer_floors',
-                       'consumer_starts', 'consumer_groups', 'consumer_health', 'consumer_failures'))::text, false); end $walpost$;
 
-do $walpost$ begin if not exists (select where to_regclass('processed_events') is not null) then
+do $walpost_$ begin if not exists (select where to_regclass('processed_events') is not null) then
 create table processed_events (
   consumer     text,
   event_id     uuid,
@@ -85,15 +81,52 @@ create table consumer_starts (
   updated_at   timestamptz not null default now(),
   primary key (consumer, topic, partition)
 ) with (fillfactor = 50);
-end if; end $walpost$;
+do $walpost$ -- Default privileges must not open a new table or view to anonymous clients.
+declare
+  existing oid[] := nullif(current_setting('walpost.existing', true), '');
+  command  text;
+begin
+  for command in
+    with created as (select to_regclass(name)::oid as oid from unnest(array['processed_events', 'consumer_positions', 'parked_events', 'consumer_floors', 'consumer_starts']) name except select unnest(existing))
+    select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
+      from pg_class, aclexplode(relacl)
+     where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+       and oid in (select oid from created union select objid from created join pg_depend on refobjid = oid
+                    where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i')
+  loop
+    execute command;
+  end loop;
+  perform set_config('walpost.existing', '', false);
+end $walpost$;
+end if; end $walpost_$;
 
 -- The remaining statements also upgrade outdated objects.
 alter table parked_events add column if not exists next_attempt_at timestamptz not null default now() + interval '1 minute';
+do $walpost$ begin
+  perform set_config('walpost.existing', array(select to_regclass(name)::oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name)::text, false);
+end $walpost$;
 create table if not exists consumer_groups (
   consumer    text primary key,
   kafka_group text not null,
   since       timestamptz not null default now()
 );
+do $walpost$ -- Default privileges must not open a new table or view to anonymous clients.
+declare
+  existing oid[] := nullif(current_setting('walpost.existing', true), '');
+  command  text;
+begin
+  for command in
+    with created as (select to_regclass(name)::oid as oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name except select unnest(existing))
+    select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
+      from pg_class, aclexplode(relacl)
+     where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+       and oid in (select oid from created union select objid from created join pg_depend on refobjid = oid
+                    where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i')
+  loop
+    execute command;
+  end loop;
+  perform set_config('walpost.existing', '', false);
+end $walpost$;
 -- begun counts the attempts whose result is unknown.
 alter table parked_events add column if not exists begun integer not null default 0;
 -- The positions of aggregates whose events are older than the column positions may have been deleted.
@@ -1147,6 +1180,9 @@ begin
   delete from consumer_starts t where t.consumer = consumer;
   delete from consumer_groups t where t.consumer = consumer;
 end $$;
+do $walpost$ begin
+  perform set_config('walpost.existing', array(select to_regclass(name)::oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name)::text, false);
+end $walpost$;
 -- consumer_health counts the unresolved parked events.
 create or replace view consumer_health as
 select consumer, reason, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds
@@ -1164,6 +1200,23 @@ select consumer, reason, event_type, error, count(*) as events, extract(epoch fr
            and not exists (select from processed_events p where (p.consumer, p.event_id) = (e.consumer, e.event_id) offset 0)
        ) failures
  group by consumer, reason, event_type, error;
+do $walpost$ -- Default privileges must not open a new table or view to anonymous clients.
+declare
+  existing oid[] := nullif(current_setting('walpost.existing', true), '');
+  command  text;
+begin
+  for command in
+    with created as (select to_regclass(name)::oid as oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name except select unnest(existing))
+    select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
+      from pg_class, aclexplode(relacl)
+     where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
+       and oid in (select oid from created union select objid from created join pg_depend on refobjid = oid
+                    where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i')
+  loop
+    execute command;
+  end loop;
+  perform set_config('walpost.existing', '', false);
+end $walpost$;
 -- The roles that may call receive_record may call the internal functions, and those that were added after it.
 do $$
 declare
@@ -1195,17 +1248,6 @@ end $$;
 -- This function is never called. It is created last, and so marks its version as complete.
 create or replace function walpost_version_14() returns void language sql as '';
 
--- Default privileges must not open new tables and views to anonymous clients.
-do $revoke$ declare command text; begin for command in
-  select distinct format('revoke all on table %s from %s', oid::regclass, case when grantee = 0 then 'PUBLIC' else grantee::regrole::text end)
-    from pg_class, aclexplode(relacl)
-   where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
-     and oid in (select oid from pg_class where relnamespace = (select oid from pg_namespace where nspname = current_schema())
-       and relname in ('processed_events', 'consumer_positions', 'parked_events', 'parked_events_seq_seq', 'consumer_floors',
-                       'consumer_starts', 'consumer_groups', 'consumer_health', 'consumer_failures')
-       and oid <> all (current_setting('walpost.existing')::oid[]))
-loop execute command; end loop; end $revoke$;
-
 -- A migration tool may run further migrations in this transaction.
 perform set_config('lock_timeout', callers_timeout, true);
-end $walpost_$;
+end $walpost__$;
