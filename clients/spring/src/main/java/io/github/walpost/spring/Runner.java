@@ -8,6 +8,7 @@ import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
 import org.apache.kafka.clients.consumer.Consumer;
@@ -41,7 +42,8 @@ final class Runner {
     private final List<MessageListenerContainer> containers = new ArrayList<>();
     private final ScheduledExecutorService timers;
     private final CountDownLatch stopping = new CountDownLatch(1);
-    private final CountDownLatch stopped;
+    private final Semaphore stopped = new Semaphore(0);
+    private int started;
     private final AtomicReference<@Nullable String> fault = new AtomicReference<>();
 
     Runner(Inbox inbox, Map<String, Object> kafkaProperties, ApplicationEventPublisher application) {
@@ -50,7 +52,6 @@ final class Runner {
         this.settings = inbox.sql().settings();
         this.application = application;
         this.timers = Executors.newScheduledThreadPool(2, new CustomizableThreadFactory("walpost-" + name + "-timer-"));
-        this.stopped = new CountDownLatch(settings.concurrency());
         Map<String, Object> config = new HashMap<>(kafkaProperties);
         config.putAll(settings.kafka());
         config.put(ConsumerConfig.GROUP_ID_CONFIG, name);
@@ -93,7 +94,7 @@ final class Runner {
         if (event instanceof ListenerContainerIdleEvent idle) {
             reader.onMessage(List.of(), idle.getConsumer());
         } else if (event instanceof ConsumerStoppedEvent end) {
-            stopped.countDown();
+            stopped.release();
             if (!isStopping()) {
                 stopAt(new Fault("Spring Kafka stopped the container for the reason " + end.getReason() + ". See the preceding log", null));
             }
@@ -101,7 +102,10 @@ final class Runner {
     }
 
     synchronized void start() {
-        containers.forEach(MessageListenerContainer::start);
+        for (MessageListenerContainer container : containers) {
+            container.start();
+            started++;
+        }
         schedule("retry parked events", RETRY_INTERVAL, () -> {
             while (!isStopping() && inbox.retry()) {
                 LOG.debug("Consumer {} retried an aggregate's parked events", name);
@@ -147,7 +151,8 @@ final class Runner {
         timers.shutdown();
         long deadline = System.nanoTime() + STOP_TIMEOUT.toNanos();
         try {
-            if (!stopped.await(STOP_TIMEOUT.toNanos(), TimeUnit.NANOSECONDS) || !timers.awaitTermination(deadline - System.nanoTime(), TimeUnit.NANOSECONDS)) {
+            if (!stopped.tryAcquire(started, STOP_TIMEOUT.toNanos(), TimeUnit.NANOSECONDS)
+                    || !timers.awaitTermination(deadline - System.nanoTime(), TimeUnit.NANOSECONDS)) {
                 LOG.warn("Consumer {} is still busy after {} seconds. Unfinished work is repeated after the next start", name, STOP_TIMEOUT.toSeconds());
             }
         } catch (InterruptedException e) {
