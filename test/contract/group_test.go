@@ -47,18 +47,22 @@ func (a *arena) describe() (state string, members []string) {
 	return response.Groups[0].State, members
 }
 
-// forget deletes the group, and with it its offsets.
-func (a *arena) forget() {
+// rewind resets the group's offsets to 0, as an operator does.
+func (a *arena) rewind() {
 	a.t.Helper()
 	a.evict()
-	request := kmsg.NewPtrDeleteGroupsRequest()
-	request.Groups = []string{a.name}
-	response, err := request.RequestWith(a.t.Context(), a.kafka)
-	if err != nil || len(response.Groups) != 1 {
-		a.t.Fatalf("delete the group: %v", err)
+	reset := kmsg.NewOffsetCommitRequestTopic()
+	reset.Topic = a.topic
+	for p := range int32(partitions) {
+		partition := kmsg.NewOffsetCommitRequestTopicPartition()
+		partition.Partition = p
+		reset.Partitions = append(reset.Partitions, partition)
 	}
-	if err := kerr.ErrorForCode(response.Groups[0].ErrorCode); err != nil {
-		a.t.Fatalf("delete the group: %v", err)
+	request := kmsg.NewPtrOffsetCommitRequest()
+	request.Group = a.name
+	request.Topics = append(request.Topics, reset)
+	if _, err := request.RequestWith(a.t.Context(), a.kafka); err != nil || a.committed() != 0 {
+		a.t.Fatalf("the group's offsets are not reset: %v", err)
 	}
 }
 

@@ -198,7 +198,7 @@ func (a *arena) allCommitted() bool { return a.committed() == len(a.records()) }
 
 // again consumes the whole topic once more.
 func (a *arena) again() error {
-	a.forget()
+	a.rewind()
 	consumer := a.start("consume")
 	if err := consumer.await("all offsets are committed", a.allCommitted); err != nil {
 		return err
