@@ -64,7 +64,7 @@ func needJava(t *testing.T) {
 // runMaven runs Maven on the project in dir, and fails the test unless each of the test classes has run.
 func runMaven(t *testing.T, dir string, env, classes []string, args ...string) {
 	t.Helper()
-	line := []string{filepath.Join(root, ".ci/maven"), "-f", dir, "-DargLine=" + quickJVM}
+	line := []string{filepath.Join(root, ".ci/with-java"), "mvn", "-B", "-q", "-f", dir, "-DargLine=" + quickJVM}
 	startProcess(t, env, append(line, args...)...).must(0)
 	for _, class := range classes {
 		reports, err := filepath.Glob(filepath.Join(dir, "target/surefire-reports/TEST-*."+class+"*.xml"))
