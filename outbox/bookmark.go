@@ -20,14 +20,18 @@ type Bookmark struct {
 	// The consumer cannot deduplicate earlier records. FirstChecksum is 0 until that record has been read.
 	// FirstOffset is 0 if there is no such record, and -1 if it cannot be stored, as in tables older than version 13.
 	FirstOffset, FirstChecksum int64
+	// Late is true if the partition's first bookmark was above offset 0. Unless FirstVersion is set, the consumer then
+	// returns ErrGap for an event that would wait for version 1. Tables older than version 14 do not store it.
+	Late bool
 }
 
 const (
-	// readBookmarkSQL always returns a row. It reads the columns of version 13 through JSON, because the tables
+	// readBookmarkSQL always returns a row. It reads the columns of versions 13 and 14 through JSON, because the tables
 	// may lack them, also after a restore while the consumer runs.
 	readBookmarkSQL = `select coalesce(next_offset, -1), coalesce(sample_offset, -1), coalesce(sample_checksum, 0),
   case when columns -> 'first_offset' is null then -1 else coalesce((columns ->> 'first_offset')::bigint, 0) end,
-  coalesce((columns ->> 'first_checksum')::bigint, 0), coalesce(workers, '{}')::text
+  coalesce((columns ->> 'first_checksum')::bigint, 0), coalesce(workers, '{}')::text,
+  case when columns -> 'began_late' is not null then (columns ->> 'began_late')::boolean is true end
   from (select) one left join {schema}consumer_starts s on consumer = $1 and topic = $2 and partition = $3,
        to_jsonb(jsonb_populate_record(s, '{}')) columns`
 	lockBookmarkSQL  = `select coalesce((select next_offset from {schema}consumer_starts` + wherePartition + ` for update), -1)`
@@ -54,13 +58,14 @@ func (c *Consumer) OpenPartition(ctx context.Context, topic string, partition in
 		return b, nil
 	}
 	var workers string
+	var late *bool
 	pin := c.pin.Load()
 	err := c.inTx(ctx, "read the stored offset", func(tx transaction) error {
 		if err := pin.check(ctx, tx); err != nil {
 			return err
 		}
 		row := tx.queryRow(ctx, c.sql.fill(readBookmarkSQL), c.opt.Name, topic, partition)
-		return row.Scan(&b.Next, &b.SampleOffset, &b.SampleChecksum, &b.FirstOffset, &b.FirstChecksum, &workers)
+		return row.Scan(&b.Next, &b.SampleOffset, &b.SampleChecksum, &b.FirstOffset, &b.FirstChecksum, &workers, &late)
 	})
 	if err != nil {
 		return b, err
@@ -68,6 +73,8 @@ func (c *Consumer) OpenPartition(ctx context.Context, topic string, partition in
 	c.hasFirstColumns.Store(b.FirstOffset >= 0)
 	key := topicPartition{topic, partition}
 	pin.noteOffset(key, b.Next)
+	c.noteLate(key, late)
+	b.Late = valueOrZero(late)
 	if !c.guardsWorkers() {
 		return b, nil
 	}
@@ -93,7 +100,7 @@ func (c *Consumer) UnreadSince(ctx context.Context, topic string, partition int3
 }
 
 // SaveBookmark stores a bookmark. It does nothing with SharedName, or if Join found tables older than version 10.
-// Under PinServer, and to store FirstOffset, the partition must be open.
+// Under PinServer, and to store FirstOffset and Late, the partition must be open.
 func (c *Consumer) SaveBookmark(ctx context.Context, b Bookmark) error {
 	if !c.keepsBookmarks() {
 		return nil
@@ -103,16 +110,28 @@ func (c *Consumer) SaveBookmark(ctx context.Context, b Bookmark) error {
 		if err := c.compareBookmark(ctx, tx, pin, b); err != nil {
 			return err
 		}
-		args := []any{c.opt.Name, b.Topic, b.Partition, b.Next, b.SampleOffset, b.SampleChecksum}
-		if !c.hasFirstColumns.Load() || b.FirstOffset < 0 {
-			return tx.exec(ctx, c.sql.fill(writeOldBookmarkSQL), args...)
+		if err := c.writeBookmark(ctx, tx, b); err != nil {
+			return err
 		}
-		return tx.exec(ctx, c.sql.fill(writeBookmarkSQL), append(args, b.FirstOffset, b.FirstChecksum)...)
+		return c.saveLate(ctx, tx, b)
 	})
-	if err == nil {
-		pin.noteOffset(topicPartition{b.Topic, b.Partition}, b.Next)
+	if err != nil {
+		return err
 	}
-	return err
+	key := topicPartition{b.Topic, b.Partition}
+	pin.noteOffset(key, b.Next)
+	if c.storedLate(key) != nil {
+		c.noteLate(key, &b.Late)
+	}
+	return nil
+}
+
+func (c *Consumer) writeBookmark(ctx context.Context, tx transaction, b Bookmark) error {
+	args := []any{c.opt.Name, b.Topic, b.Partition, b.Next, b.SampleOffset, b.SampleChecksum}
+	if !c.hasFirstColumns.Load() || b.FirstOffset < 0 {
+		return tx.exec(ctx, c.sql.fill(writeOldBookmarkSQL), args...)
+	}
+	return tx.exec(ctx, c.sql.fill(writeBookmarkSQL), append(args, b.FirstOffset, b.FirstChecksum)...)
 }
 
 // compareBookmark locks the bookmark that b is to replace, and verifies that bookmark and its server against the pin.

@@ -16,6 +16,8 @@ type Consumer struct {
 	pipeline *pipeline // nil if BEGIN needs its own round trip
 	sql      statements
 
+	firstVersionUnset bool // opt.FirstVersion is the default
+
 	now        func() time.Time
 	sleep      func(context.Context, time.Duration) error
 	abortAfter time.Duration // how long a handler keeps its transaction after its context has ended
@@ -34,6 +36,7 @@ type Consumer struct {
 	mu           sync.Mutex
 	serialGuards map[topicPartition]*serialGuard
 	workerGuards map[topicPartition]*workerGuard
+	lateStarts   map[topicPartition]*bool
 }
 
 type topicPartition struct {
@@ -60,6 +63,7 @@ func newConsumer(db database, p *pipeline, o ConsumerOptions) (*Consumer, error)
 	if err != nil {
 		return nil, err
 	}
+	firstVersionUnset := o.FirstVersion == 0
 	o.setDefaults()
 	c := &Consumer{
 		opt:          o,
@@ -72,6 +76,9 @@ func newConsumer(db database, p *pipeline, o ConsumerOptions) (*Consumer, error)
 		slowAfter:    time.Minute,
 		serialGuards: map[topicPartition]*serialGuard{},
 		workerGuards: map[topicPartition]*workerGuard{},
+		lateStarts:   map[topicPartition]*bool{},
+
+		firstVersionUnset: firstVersionUnset,
 	}
 	if o.Concurrent {
 		c.gate.maxHold = maxConcurrentHold

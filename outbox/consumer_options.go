@@ -32,7 +32,8 @@ const (
 )
 
 // FirstPolicy selects the version at which an unknown aggregate may start. The zero value
-// means FirstOne, unless versions are ignored.
+// means FirstOne, unless versions are ignored. But if the group began a partition above offset 0 (Bookmark.Late),
+// an event that would wait for version 1 returns ErrGap, and so blocks until you choose a policy.
 type FirstPolicy int
 
 // The policies.

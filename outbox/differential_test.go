@@ -22,6 +22,7 @@ var (
 const (
 	deliveriesPerSeed = 250
 	twinsKeep         = 10 * day
+	twinsPartition    = 2
 )
 
 // TestDifferentialDeliveries gives a consumer in Go and one in SQL the same duplicates, gaps, failures, retries, skips and sweeps.
@@ -54,7 +55,7 @@ func TestDifferentialDeliveries(t *testing.T) {
 		w.retry()
 	}
 	t.Log(outcomes)
-	for _, outcome := range []string{"apply", "duplicate", "stale", "gap gap", "gap held", "first version held", "gap failed", "gap too_old", "skipped", "not next"} {
+	for _, outcome := range []string{"apply", "duplicate", "stale", "gap gap", "gap held", "first version held", "gap failed", "gap too_old", "asked", "skipped", "not next"} {
 		if outcomes[outcome] == 0 {
 			t.Errorf("no delivery had the outcome %q", outcome)
 		}
@@ -75,18 +76,21 @@ type twins struct {
 }
 
 func newTwins(b *bench, seed uint64) *twins {
-	first := []FirstPolicy{FirstAny, FirstOne}[seed%2]
-	return &twins{
+	first := []FirstPolicy{FirstAny, FirstOne, 0}[seed%3]
+	w := &twins{
 		bench: b, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), versions: map[string]int{}, failing: map[uuid.UUID]int{},
 		inGo:  b.consumer(ConsumerOptions{Name: "go", FirstVersion: first}),
 		inSQL: sqlConsumer{b.consumer(ConsumerOptions{Name: "sql", FirstVersion: first}), true},
 	}
+	b.beginAt(variant{}, w.inGo, twinsPartition, 1)
+	b.beginAt(byRecord, w.inSQL.Consumer, twinsPartition, 1)
+	return w
 }
 
 // newMessage creates an aggregate's next event, or rarely a second event of its last version.
 func (w *twins) newMessage() Message {
 	r := w.random
-	kind := pick(r, "versioned", "versioned", "versioned", "plain", "plain", "mixed", "mixed", "from zero", "")
+	kind := pick(r, "versioned", "versioned", "versioned", "plain", "plain", "mixed", "mixed", "from zero", "from zero", "")
 	key := ""
 	if kind != "" {
 		key = fmt.Sprint(kind, len(w.sent)/50+r.IntN(2))
@@ -107,10 +111,10 @@ func (w *twins) newMessage() Message {
 		pairs = append(pairs, "aggregateVersion", fmt.Sprint(w.versions[key]))
 		w.versions[key]++
 	}
-	record := Record{Topic: "outbox.event.order", Partition: 2, Offset: r.Int64(), Key: []byte(key), Time: pick(r, at, at, time.Time{})}
+	record := Record{Topic: "outbox.event.order", Partition: twinsPartition, Offset: r.Int64(), Key: []byte(key), Time: pick(r, at, at, time.Time{})}
 	record.Value = binary.BigEndian.AppendUint64(nil, r.Uint64())
 	m := must(ParseWith(record, headers(pairs...), ParseOptions{AnyID: true}))
-	if r.IntN(10) == 0 || isZero && r.IntN(2) == 0 {
+	if r.IntN(10) == 0 || isZero {
 		w.failing[m.ID] = 1 + r.IntN(2)
 	}
 	return m
@@ -148,7 +152,14 @@ func (w *twins) handler(consumer string) Handler {
 
 // deliver gives both consumers the message, and returns their outcome.
 func (w *twins) deliver(m Message) string {
-	result := must(w.inGo.Process(w.ctx, m, w.handler("go")))
+	result, err := w.inGo.Process(w.ctx, m, w.handler("go"))
+	if errors.Is(err, ErrGap) {
+		if _, err := w.inSQL.receive(w.ctx, m, w.handler("sql")); sqlState(err) != "WP002" {
+			w.Fatalf("seed %d, %s: only Go asks for a first version: %v", w.seed, &m, err)
+		}
+		return "asked"
+	}
+	must(0, err)
 	want := result.Outcome.String()
 	if result.Outcome == Applied {
 		want = "apply"

@@ -30,7 +30,7 @@ var (
 	ErrNotAnEvent = errors.New("not an event")
 	// ErrNameTaken is a consumer's name that another consumer group has.
 	ErrNameTaken = errors.New("consumer name taken")
-	// ErrGap is a version that is not the next one, under RejectGaps.
+	// ErrGap is a version that is not the next one, under RejectGaps or after a late start: see FirstPolicy.
 	ErrGap = errors.New("version gap")
 	// ErrNotHead is a parked event that others of its aggregate come before.
 	ErrNotHead = errors.New("not the aggregate's next event")

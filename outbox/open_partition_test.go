@@ -57,7 +57,7 @@ func TestOpenPartitionInSQL(t *testing.T) {
 	c := b.consumer(ConsumerOptions{})
 	none := Bookmark{Next: -1, SampleOffset: -1}
 	at50 := Bookmark{Next: 50, SampleOffset: 49, SampleChecksum: 7}
-	from20 := Bookmark{Next: 50, SampleOffset: 49, SampleChecksum: 7, FirstOffset: 20, FirstChecksum: 9}
+	from20 := Bookmark{Next: 50, SampleOffset: 49, SampleChecksum: 7, FirstOffset: 20, FirstChecksum: 9, Late: true}
 	for partition, test := range []struct {
 		name   string
 		stored Bookmark
@@ -66,16 +66,16 @@ func TestOpenPartitionInSQL(t *testing.T) {
 		after Bookmark
 	}{
 		{"new group", none, opening{-1001, "", 0}, "0", Bookmark{SampleOffset: -1}},
-		{"new group, expired records", none, opening{-1, "", 30}, "30", Bookmark{Next: 30, SampleOffset: -1}},
-		{"another client's offset", none, opening{40, "", 0}, "40", Bookmark{Next: 40, SampleOffset: -1, FirstOffset: 40}},
-		{"backup without the partition", none, opening{40, billingMark, 0}, "40 warning", Bookmark{Next: 40, SampleOffset: -1, FirstOffset: 40}},
+		{"new group, expired records", none, opening{-1, "", 30}, "30", Bookmark{Next: 30, SampleOffset: -1, Late: true}},
+		{"another client's offset", none, opening{40, "", 0}, "40", Bookmark{Next: 40, SampleOffset: -1, FirstOffset: 40, Late: true}},
+		{"backup without the partition", none, opening{40, billingMark, 0}, "40 warning", Bookmark{Next: 40, SampleOffset: -1, FirstOffset: 40, Late: true}},
 		{"clean restart", from20, opening{50, billingMark, 0}, "50", from20},
 		{"crash before a commit", at50, opening{45, billingMark, 0}, "45", Bookmark{Next: 45, SampleOffset: 49, SampleChecksum: 7}},
 		{"restore", from20, opening{80, billingMark, 0}, "50 warning", from20},
 		{"long stop", at50, opening{50, billingMark, 60}, "60 warning", Bookmark{Next: 60, SampleOffset: 49, SampleChecksum: 7}},
 		{"reset forwards", at50, opening{80, "", 0}, "80", Bookmark{Next: 80, SampleOffset: -1, FirstOffset: 80}},
 		{"another consumer's mark", at50, opening{80, "walpost:other", 0}, "80", Bookmark{Next: 80, SampleOffset: -1, FirstOffset: 80}},
-		{"reset backwards", from20, opening{30, "", 0}, "30", Bookmark{Next: 30, SampleOffset: -1, FirstOffset: 20, FirstChecksum: 9}},
+		{"reset backwards", from20, opening{30, "", 0}, "30", Bookmark{Next: 30, SampleOffset: -1, FirstOffset: 20, FirstChecksum: 9, Late: true}},
 		{"reset to the earliest", from20, opening{0, "", 0}, "0", Bookmark{SampleOffset: -1}},
 		{"no offset", at50, opening{-1, billingMark, 0}, "0 warning", Bookmark{SampleOffset: -1}},
 		{"no offset, records of another client", from20, opening{-1, "", 0}, "WP002", from20},

@@ -147,6 +147,8 @@ func (d *delivery) attempt(ctx context.Context) (nextStep, error) {
 	case cl.verdict == isNext:
 		d.result.Attempts++
 		d.result.Err = nil
+	case c.needsFirstVersion(d.message, &cl):
+		return returnError, firstVersionError(d.message)
 	case cl.verdict == isGap && c.opt.Versions == RejectGaps:
 		return returnError, gapError(d.message, &cl)
 	case cl.verdict == isGap && c.opt.Versions == DeferGaps && c.failures.addGap(d.message.ID, c.now()) < c.opt.GapWait:

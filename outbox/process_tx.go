@@ -51,6 +51,8 @@ func (c *Consumer) attemptInTx(ctx context.Context, tx transaction, m *Message, 
 	case cl.verdict == isNext:
 		r.Attempts = 1
 		err = h.call(ctx, tx, *m)
+	case c.needsFirstVersion(m, &cl):
+		err = firstVersionError(m)
 	case cl.verdict == isGap && c.opt.Versions == RejectGaps:
 		err = gapError(m, &cl)
 	case reason != "" && cl.verdict != isParked:

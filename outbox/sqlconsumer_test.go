@@ -55,8 +55,12 @@ func (c sqlConsumer) receive(ctx context.Context, m Message, h Handler) ([]sqlRo
 		names = append(names, header.Key)
 		values = append(values, header.Value)
 	}
+	var fromBeginning any
+	if !c.firstVersionUnset {
+		fromBeginning = c.opt.FirstVersion == FirstOne
+	}
 	return c.call(ctx, "receive_record", h,
-		m.Topic, m.Partition, m.Offset, m.Key, m.Value, names, values, instant(m.Time), c.opt.FirstVersion == FirstOne, c.anyID)
+		m.Topic, m.Partition, m.Offset, m.Key, m.Value, names, values, instant(m.Time), fromBeginning, c.anyID)
 }
 
 // retry calls retry_parked until nothing is due.

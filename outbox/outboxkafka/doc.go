@@ -10,7 +10,8 @@
 //
 // [RunSQL] does the same with database/sql, and so with GORM, Bun, ent, sqlx or sqlc. An aggregate's events are parked until
 // its version 1 arrives. Set Consumer.FirstVersion to [outbox.FirstAny] if the group will not read each aggregate's first event:
-// because that has expired or predates the outbox, with kafka.LastOffset, or after another client.
+// because that has expired or predates the outbox, with kafka.LastOffset, or after another client. If you leave it unset and the
+// group begins a partition above offset 0, the first event that would wait for version 1 blocks until you choose.
 //
 // The handler gets each aggregate's events in order, with a transaction that also records the event as applied.
 // An offset is committed only after its event is applied, skipped or parked, so crashes and rebalances neither lose

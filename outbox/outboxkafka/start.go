@@ -54,6 +54,7 @@ func (a *assignment) start(ctx context.Context, f *fetcher) bool {
 	a.rewinding.Store(f.next < a.groupOffset.next)
 	place := stored
 	place.Next = f.next
+	place.Late = max(f.next, first) > 0 && (stored.Next < 0 || stored.Late)
 	setSamples(&place, f.sample, f.origin)
 	if place != stored {
 		save := func() error { return a.runner.consumer.SaveBookmark(ctx, place) }

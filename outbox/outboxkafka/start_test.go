@@ -208,3 +208,32 @@ func TestRestoreWhileRunning(t *testing.T) {
 		})
 	}
 }
+
+// TestLateGroupIsAsked restarts the group before it chooses. The first event needs no choice, so the bookmark has moved by then.
+func TestLateGroupIsAsked(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	r.publish(event(0, "a", 1), event(0, "b", 1), event(0, "a", 2))
+	r.setOffsets(1)
+	for _, o := range []Options{{}, {Workers: 2}} {
+		m := r.start(o)
+		m.awaitLog("FirstVersion")
+		m.stop()
+		if offset := r.committed()[0]; offset != 2 || r.scalar("select count(*) from parked_events") != 0 {
+			t.Fatalf("the event was parked or skipped; the group's offset is %d", offset)
+		}
+	}
+	r.consumeTo(3, midHistory)
+	r.check(2)
+}
+
+// TestOnlyALateGroupIsAsked delivers version 2 before version 1, after a restart above offset 0.
+func TestOnlyALateGroupIsAsked(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	r.publish(event(0, "a", 1))
+	r.consumeTo(1, Options{})
+	r.publish(event(0, "b", 2), event(0, "b", 1))
+	r.consumeTo(3, Options{})
+	r.check(3)
+}

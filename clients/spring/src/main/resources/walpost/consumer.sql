@@ -457,12 +457,34 @@ begin
              'or to true to park its events until version 1 arrives.';
   end if;
 end $$;
--- walpost_decide_versioned decides on an event with a version and a new id: apply, stale, parked, too_old or gap.
+-- walpost_follows_unversioned is true if the earliest parked event of e's aggregate has no version. It then locks that event,
+-- and so waits for an instance that is releasing the aggregate.
+create or replace function walpost_follows_unversioned(e parked_events) returns boolean language plpgsql as $$
+declare
+  unversioned boolean;
+begin
+  select aggregate_version is null into unversioned from parked_events
+   where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+     and resolved_at is null and reason <> 'too_old' order by seq limit 1;
+  if unversioned then
+    select aggregate_version is null into unversioned from parked_events
+     where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+       and resolved_at is null and reason <> 'too_old' order by seq limit 1 for share;
+  end if;
+  return unversioned is true;
+end $$;
+-- walpost_decide_versioned decides on an event with a version and a new id: apply, stale, parked, too_old, held or gap.
+-- An aggregate's first version is held behind an event without one, which may be its version 0.
 create or replace function walpost_decide_versioned(e parked_events, parked_as text, replayed boolean, from_beginning boolean)
 returns text language plpgsql as $$
 declare
-  reached bigint := walpost_lock_position(e, null);
+  held    boolean := false;
+  reached bigint;
 begin
+  if e.aggregate_version = 1 then -- parked rows are locked before the position
+    held := walpost_follows_unversioned(e);
+  end if;
+  reached := walpost_lock_position(e, null);
   if parked_as <> 'gap' then
     return case when reached >= e.aggregate_version then 'stale' else 'parked' end;
   end if;
@@ -475,10 +497,14 @@ begin
     elsif walpost_is_too_old(e, replayed) then
       return 'too_old';
     else
+      if e.aggregate_version > 1 then
+        held := walpost_follows_unversioned(e);
+      end if;
       reached := walpost_lock_position(e, e.aggregate_version - 1);
     end if;
   end if;
-  return case when reached >= e.aggregate_version then 'stale' when reached = e.aggregate_version - 1 then 'apply' else 'gap' end;
+  return case when reached >= e.aggregate_version then 'stale' when reached < e.aggregate_version - 1 then 'gap'
+              when held and parked_as is null then 'held' else 'apply' end;
 end $$;
 -- walpost_decide_unversioned decides on an event without a version and with a new id: apply, parked, too_old or held.
 create or replace function walpost_decide_unversioned(e parked_events, parked_as text, replayed boolean)
@@ -660,8 +686,13 @@ begin
    where p.consumer = consumer and p.event_id = event_id and p.reason in ('gap', 'held', 'failed')
      and (p.resolved_at is null) is true; -- rules out the partial indexes, which look empty while the statistics are stale
 end $$;
+-- walpost_is_first_version is true for a parked event that begins its aggregate's versions, and so waits while the aggregate's
+-- earliest parked event has no version. No other version is ever held. continue_at ends the wait by setting the reason gap.
+create or replace function walpost_is_first_version(version bigint, reason text) returns boolean language sql immutable as $$
+  select reason = 'held' or version = 1 and reason <> 'gap'
+$$;
 -- walpost_lock_next locks the next parked event of e's aggregate, or returns null if that is not ready or another instance has it.
--- An event without a version follows all that were parked before it; the others follow only lower versions.
+-- An event without a version follows all that were parked before it; the others follow only lower versions, except the first.
 -- from_seq and from_version skip the events of either kind that this transaction has released.
 create or replace function walpost_lock_next(e parked_events, retrying boolean, from_seq bigint, from_version bigint)
 returns parked_events language plpgsql as $$
@@ -674,15 +705,19 @@ begin
     candidates := array[e.event_id];
   else
     with waiting as not materialized (
-      select event_id, aggregate_version, seq from parked_events
+      select event_id, aggregate_version, reason, seq from parked_events
        where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
          and resolved_at is null and reason <> 'too_old'
     ), unversioned as (
       select * from waiting where aggregate_version is null and seq >= from_seq order by aggregate_version, seq limit 1
+    ), earliest as (
+      select event_id from unversioned where seq = (select seq from waiting where seq >= from_seq order by seq limit 1)
+    ), lowest as (
+      select * from waiting where aggregate_version >= from_version order by aggregate_version, seq limit 1
     )
     select array[
-      (select event_id from unversioned where seq = (select seq from waiting where seq >= from_seq order by seq limit 1)),
-      (select event_id from waiting where aggregate_version >= from_version order by aggregate_version, seq limit 1)
+      (select event_id from earliest),
+      (select event_id from lowest where not (walpost_is_first_version(aggregate_version, reason) and exists (select from earliest)))
     ] into candidates;
   end if;
   foreach candidate in array array_remove(candidates, null) loop
@@ -763,6 +798,10 @@ language sql stable as $$
            select from consumer_positions p
             where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
               and p.version < e.aggregate_version - 1 offset 0)
+           or walpost_is_first_version(e.aggregate_version, e.reason) and (
+           select o.aggregate_version is null from parked_events o
+            where (o.consumer, o.aggregate_type, o.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+              and o.resolved_at is null and o.reason <> 'too_old' order by o.seq limit 1)
          end
     from parked_events e
    where e.consumer = for_consumer and e.resolved_at is null and e.next_attempt_at <= now()
@@ -1098,13 +1137,16 @@ begin
     update parked_events p set next_attempt_at = now() where p.consumer = consumer and p.event_id = following;
   end loop;
 end $$;
--- continue_at gives up the versions before a parked event, and makes that event due.
-create or replace function continue_at(for_consumer text, at_event uuid) returns void language plpgsql as $$
+-- continue_at gives up the versions before a parked event, and makes that event due. The settings, the sort order
+-- and "is true" keep it from reading all parked events while the statistics are stale.
+create or replace function continue_at(for_consumer text, at_event uuid) returns void language plpgsql
+set jit = off set enable_seqscan = off set enable_sort = off as $$
 #variable_conflict use_column
 declare
-  e parked_events;
+  e       parked_events;
+  earlier parked_events;
 begin
-  select * into e from parked_events where consumer = for_consumer and event_id = at_event and resolved_at is null;
+  select * into e from parked_events where consumer = for_consumer and event_id = at_event and (resolved_at is null) is true;
   if e.aggregate_version is null then
     raise exception 'consumer % has no parked event % with a version', for_consumer, at_event using errcode = 'no_data_found',
       hint = 'See what waits: select * from parked_events where resolved_at is null';
@@ -1112,20 +1154,25 @@ begin
   insert into consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
   values (for_consumer, e.aggregate_type, e.aggregate_id, e.aggregate_version - 1)
   on conflict (consumer, aggregate_type, aggregate_id) do update set version = greatest(p.version, excluded.version), updated_at = now();
-  update parked_events set resolved_at = now(), resolved_by = session_user, resolution = 'discarded: the aggregate goes on at ' || at_event
-   where consumer = for_consumer and aggregate_type = e.aggregate_type and aggregate_id = e.aggregate_id
-     and aggregate_version < e.aggregate_version and resolved_at is null;
+  for earlier in
+    select * from parked_events
+     where consumer = for_consumer and aggregate_type = e.aggregate_type and aggregate_id = e.aggregate_id
+       and aggregate_version < e.aggregate_version and resolved_at is null order by aggregate_version, seq for update
+  loop
+    perform walpost_resolve(earlier, 'discarded: the aggregate goes on at ' || at_event);
+  end loop;
   update parked_events set reason = 'gap', next_attempt_at = now(), begun = 0
-   where consumer = for_consumer and event_id = at_event and resolved_at is null;
+   where consumer = for_consumer and event_id = at_event and (resolved_at is null) is true;
 end $$;
 -- continue_at_first calls continue_at for each aggregate that waits for its first versions, and returns their number.
-create or replace function continue_at_first(for_consumer text) returns bigint language sql as $$
+create or replace function continue_at_first(for_consumer text) returns bigint language sql set jit = off set enable_seqscan = off as $$
   select count(continue_at(for_consumer, e.event_id)) -- of each aggregate whose beginning is missing
     from (select distinct on (aggregate_type, aggregate_id) * from parked_events
            where consumer = for_consumer and resolved_at is null and aggregate_version is not null
            order by aggregate_type, aggregate_id, aggregate_version, seq) e
-    join consumer_positions p using (consumer, aggregate_type, aggregate_id)
-   where p.version = 0 and e.aggregate_version > 1 and e.reason = 'gap'
+   where e.aggregate_version > 1 and e.reason = 'gap' and (
+           select version from consumer_positions p
+            where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)) = 0
 $$;
 -- walpost_sweep_table deletes a consumer's rows from before the cutoff. It reads the table once, and commits after each range of blocks.
 create or replace procedure walpost_sweep_table(row_type regtype, time_column text, consumer text, cutoff timestamptz)
