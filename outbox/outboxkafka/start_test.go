@@ -224,7 +224,7 @@ func TestLateGroupIsAsked(t *testing.T) {
 		}
 	}
 	r.consumeTo(3, midHistory)
-	r.check(2)
+	r.awaitEffects(2)
 }
 
 // TestOnlyALateGroupIsAsked delivers version 2 before version 1, after a restart above offset 0.

@@ -32,3 +32,19 @@ func TestStoredBookmarks(t *testing.T) {
 		wantBookmark(bookmark)
 	}
 }
+
+// TestStoredBookmarksInSQL rewinds to a bookmark in the library's format 10. The group is not asked for a first version.
+func TestStoredBookmarksInSQL(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	conn := migrateGuarded(t)
+	var start int64
+	err := conn.QueryRow(ctx, `select start_offset from open_partition('billing', 'billing', 'orders', 0, 400, 'walpost:billing', 100)`).Scan(&start)
+	must.OK(t, err)
+	var outcome string
+	err = conn.QueryRow(ctx, `select outcome from receive_next('billing', $1, 'orders', 0, $1, 'unknown', '{}', '{id,aggregate_version}',
+		array[gen_random_uuid()::text, '7']::bytea[], now(), from_beginning => null)`, start).Scan(&outcome)
+	if start != 301 || outcome != "gap" || err != nil {
+		t.Errorf("start at %d, outcome %q, %v; want 301 and gap", start, outcome, err)
+	}
+}

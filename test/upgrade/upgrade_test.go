@@ -41,6 +41,7 @@ var storedFormats = []storedFormat{
 	{commit: "9ad92851"},                // relay 3, library 10
 	{commit: "e6d78eb4"},                // relay 3, library 11
 	{commit: "443e8586"},                // relay 3, library 12
+	{commit: "7e85a114"},                // relay 3, library 13
 }
 
 // When the old relay is killed, the events up to these numbers are:
