@@ -69,6 +69,7 @@
 //     that keeps crashing the process is parked until you call [Consumer.Resume].
 //   - A version is missing. Later versions are parked until it arrives. If it is lost, publish it again, or call
 //     [Consumer.ContinueAt]. That includes version 1, so set [FirstAny] if the group will not read each aggregate's first event.
+//     Version 0 counts as no version, but an aggregate's first version waits while such an event is parked before it.
 //   - A new event has a version that its aggregate has passed, as when the record's key is a tenant. It is [Stale] and
 //     not applied, but kept as a resolved row of parked_events. Fix the key, or set [IgnoreVersions].
 //   - processed_events grows. Set Floor and call [Consumer.Sweep], or use [ByVersion], which keeps one row

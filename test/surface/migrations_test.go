@@ -13,7 +13,8 @@ import (
 
 // TestMigrationFilesNeverChange pins names and bytes, because users' migration tools have recorded the numbers,
 // and never apply a file again. A change to a table or a function is a new file after all released ones.
-// The consumer's functions then move to that file, so the file before it is the only one whose bytes may change.
+// The consumer's functions then move to that file, which changes the bytes of the file before it.
+// Any other file may change only in what existing installations do not need, with an upgrade step in the changelog.
 //
 // outbox.FS numbers the files object by object, so a second step of the guard, the outbox or the counter
 // would renumber the files after it, and fails here. Such a step needs FS to put it last.
