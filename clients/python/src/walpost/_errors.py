@@ -1,0 +1,32 @@
+"""The package's exceptions, and how it reads those of a database driver."""
+
+from collections.abc import Iterator
+
+
+class NoTransactionError(RuntimeError):
+    """emit was called without an open transaction on the outbox's database."""
+
+
+class ConsumerStoppedError(Exception):
+    """The consumer cannot continue until an operator acts. The message names the cause and the remedy."""
+
+
+def causes(error: BaseException) -> Iterator[BaseException]:
+    """Yield the error and then its causes, as a traceback shows them."""
+    seen = set()
+    cause: BaseException | None = error
+    while cause is not None and id(cause) not in seen:
+        seen.add(id(cause))
+        yield cause
+        cause = cause.__cause__ if cause.__suppress_context__ else cause.__context__
+
+
+def driver_error(error: BaseException) -> BaseException | None:
+    """Return the outermost error of psycopg or psycopg2 among the causes."""
+    return next((cause for cause in causes(error) if hasattr(cause, "sqlstate") or hasattr(cause, "pgcode")), None)
+
+
+def sqlstate(error: BaseException) -> str:
+    """Return the SQLSTATE behind the error, or an empty string if the server has sent none."""
+    cause = driver_error(error)
+    return getattr(cause, "sqlstate", None) or getattr(cause, "pgcode", None) or ""

@@ -1,0 +1,6 @@
+from django.apps import AppConfig
+
+
+class OutboxConfig(AppConfig):
+    name = "walpost.django.outbox"
+    label = "walpost_outbox"

@@ -1,0 +1,169 @@
+import asyncio
+import json
+from contextlib import suppress
+from datetime import UTC, datetime
+from decimal import Decimal
+from functools import partial
+
+import psycopg
+import pytest
+import sqlalchemy
+from asgiref.sync import async_to_sync
+from django.db import IntegrityError, transaction
+from frameworks import URL, Framework, column, url_for
+from opentelemetry import trace
+from psycopg.types.json import set_json_dumps
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
+
+import walpost
+from walpost import NoTransactionError
+
+PLACED = ("order", 1, "Placed", {"amount": 1})
+AWKWARD = {"text": '100% :name %(x)s \\ "é"'}
+
+
+def test_every_field_is_stored(framework: Framework) -> None:
+    fields = {
+        "id": walpost.uuid7(),
+        "version": 3,
+        "schema_version": 2,
+        "occurred_at": datetime(2026, 1, 2, tzinfo=UTC),
+        "tenant_id": "acme",
+    }
+    with framework.transaction():
+        assert framework.emit("order", 7, "Paid", AWKWARD, headers={"source": "é"}, **fields) == fields["id"]
+        framework.emit("order", 8, "Placed", b'{"encoded": true}')
+    paid, placed = framework.tester().emitted()
+    assert {name: getattr(paid, name) for name in fields} == fields
+    assert (paid.aggregate_type, paid.aggregate_id, paid.type, paid.payload) == ("order", "7", "Paid", AWKWARD)
+    assert paid.headers == [("source", "é".encode())]
+    assert (placed.id.version, placed.version, placed.payload) == (7, None, {"encoded": True})
+    assert framework.tester().emitted("Placed") == [placed]
+    framework.tester().clear_outbox()
+    assert framework.tester().emitted() == []
+
+
+def test_an_event_needs_a_transaction_and_shares_its_fate(framework: Framework, db: psycopg.Connection) -> None:
+    with pytest.raises(NoTransactionError):
+        framework.emit(*PLACED)
+    with pytest.raises(ZeroDivisionError), framework.transaction():
+        framework.emit(*PLACED)
+        raise ZeroDivisionError
+    assert column(db, "select event_id from outbox_events") == []
+
+
+def test_a_binary_table_with_an_awkward_name(framework: Framework, db: psycopg.Connection) -> None:
+    name = '"50% :of ""it"""'
+    db.execute(f"create table {name} (like outbox_events including identity including defaults)")
+    db.execute(f"alter table {name} alter payload type bytea using ''")
+    table = 'public.50% :of "it"'
+    with framework.transaction():
+        framework.emit("order", 1, "Placed", b"\0\xff", table=table)
+        framework.emit("order", 1, "Placed", AWKWARD, table=table)
+        with pytest.raises(ValueError):
+            framework.emit("order", 1, "Placed", b"\0\xff")
+    binary, encoded = framework.tester(table=table).emitted()
+    assert (binary.value, encoded.payload) == (b"\0\xff", AWKWARD)
+
+
+def test_the_trace_context_is_passed_on(framework: Framework, db: psycopg.Connection) -> None:
+    too_long = trace.TraceState([(f"key{i}", "v" * 200) for i in range(3)])
+    for state in trace.TraceState([("a", "b")]), too_long:
+        context = trace.SpanContext(1, 2, False, trace.TraceFlags(1), state)
+        with trace.use_span(trace.NonRecordingSpan(context)), framework.transaction():
+            framework.emit(*PLACED)
+    parent = f"00-{1:032x}-{2:016x}-01"
+    stored = db.execute("select traceparent, tracestate from outbox_events order by seq").fetchall()
+    assert stored == [(parent, "a=b"), (parent, None)]
+
+
+def test_each_framework_uses_its_own_encoder(db: psycopg.Connection) -> None:
+    priced = ("order", 1, "Placed", {"price": Decimal("1.10")})
+    with transaction.atomic():
+        walpost.django.emit(*priced)
+    engine = sqlalchemy.create_engine(url_for("psycopg"), json_serializer=partial(json.dumps, default=float))
+    with engine.begin() as connection:
+        walpost.sqlalchemy.emit(connection, *priced)
+    set_json_dumps(partial(json.dumps, default=int), db)
+    with db.transaction():
+        walpost.psycopg.emit(db, *priced)
+    assert column(db, "select payload -> 'price' from outbox_events order by seq") == ["1.10", 1.1, 1]
+
+
+class Base(DeclarativeBase):
+    pass
+
+
+class Effect(Base):
+    __tablename__ = "effect"
+
+    id: Mapped[str] = mapped_column(primary_key=True)
+
+
+def test_sqlalchemy_flushes_first(db: psycopg.Connection) -> None:
+    db.execute("alter table outbox_events add foreign key (aggregate_id) references effect")
+    session = scoped_session(sessionmaker(sqlalchemy.create_engine(url_for("psycopg")), autoflush=False))
+    session.add(Effect(id="1"))
+    walpost.sqlalchemy.emit(session, *PLACED)
+    session.commit()
+    assert column(db, "select aggregate_id from outbox_events") == ["1"]
+
+
+@pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
+def test_sqlalchemy_refuses_autocommit(db: psycopg.Connection, driver: str) -> None:
+    engine = sqlalchemy.create_engine(url_for(driver), isolation_level="AUTOCOMMIT")
+    with pytest.raises(NoTransactionError), Session(engine) as session, session.begin():
+        walpost.sqlalchemy.emit(session, *PLACED)
+
+
+def test_django_needs_the_transaction_on_the_outboxs_database(db: psycopg.Connection) -> None:
+    with pytest.raises(NoTransactionError), transaction.atomic():
+        walpost.django.emit(*PLACED, using="other")
+    with pytest.raises(NoTransactionError), transaction.atomic():
+        transaction.on_commit(lambda: walpost.django.emit(*PLACED))
+
+
+def test_django_rolls_back_after_a_caught_failure(db: psycopg.Connection) -> None:
+    with transaction.atomic():
+        walpost.django.emit(*PLACED, version=1)
+        with suppress(IntegrityError):
+            walpost.django.emit(*PLACED, version=1)
+        assert transaction.get_rollback()
+
+
+def test_aemit_with_django(db: psycopg.Connection) -> None:
+    async def place() -> None:
+        await walpost.django.aemit(*PLACED)
+
+    with pytest.raises(NoTransactionError):
+        async_to_sync(place)()
+    with transaction.atomic():
+        async_to_sync(place)()
+    assert column(db, "select payload from outbox_events") == [PLACED[3]]
+
+
+def test_aemit_with_psycopg(db: psycopg.Connection) -> None:
+    async def place() -> None:
+        async with await psycopg.AsyncConnection.connect(URL) as connection:
+            with pytest.raises(NoTransactionError):
+                await walpost.psycopg.aemit(connection, *PLACED)
+            async with connection.transaction():
+                await walpost.psycopg.aemit(connection, *PLACED, table="public.outbox_events")
+
+    asyncio.run(place())
+    assert column(db, "select payload from outbox_events") == [PLACED[3]]
+
+
+@pytest.mark.parametrize("driver", ["psycopg", "asyncpg"])
+def test_aemit_with_sqlalchemy(db: psycopg.Connection, driver: str) -> None:
+    async def place() -> None:
+        engine = create_async_engine(url_for(driver).set(query={}), poolclass=sqlalchemy.NullPool)
+        async with AsyncSession(engine.execution_options(isolation_level="AUTOCOMMIT")) as session, session.begin():
+            with pytest.raises(NoTransactionError):
+                await walpost.sqlalchemy.aemit(session, *PLACED)
+        async with AsyncSession(engine) as session, session.begin():
+            await walpost.sqlalchemy.aemit(session, *PLACED, version=1, headers={"a": "b"})
+
+    asyncio.run(place())
+    assert db.execute("select payload, headers from outbox_events").fetchall() == [(PLACED[3], {"a": "b"})]

@@ -1,0 +1,206 @@
+"""Handlers and their transactions, without Kafka."""
+
+import logging
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Any
+
+import psycopg
+import pytest
+import sqlalchemy
+from django.db import connections, transaction
+from frameworks import URL, Framework, column, url_for
+from sqlalchemy.ext.asyncio import create_async_engine
+from sqlalchemy.orm import Session
+
+import walpost
+from walpost import BaseConsumer, Event
+from walpost._functions import Record
+from walpost._inbox import Inbox
+
+BILLING: Any = {"group": "billing", "topics": ["orders"], "kafka": {"bootstrap.servers": "127.0.0.1:1"}}
+FAILED = "select aggregate_id from parked_events where reason = 'failed' and resolved_at is null order by 1"
+LOSE_CONNECTION = "select pg_terminate_backend(pg_backend_pid()), pg_sleep(10)"
+
+
+def open_inbox(consumer: BaseConsumer[...]) -> closing[Inbox]:
+    inbox = Inbox(consumer._connect, consumer._settings, consumer._handlers)
+    with inbox.sql.database.transaction():
+        inbox.sql.open_partition("orders", 0, -1, "", 0)
+    return closing(inbox)
+
+
+def receive(inbox: Inbox, key: str, **headers: object) -> None:
+    fields = {"id": walpost.uuid7(), "event_type": "Placed", **headers}
+    encoded = [(name, str(value).encode()) for name, value in fields.items()]
+    inbox.receive(0, Record("orders", 0, 0, key.encode(), b"{}", encoded, -1))
+
+
+def test_handlers_are_chosen_by_type_and_schema_version(framework: Framework) -> None:
+    billing = framework.consumer(**BILLING)
+    old: list[Event] = []
+    new: list[Event] = []
+    billing.on("Placed")(lambda event, *_: old.append(event))
+    billing.on("Placed", "Paid", schema_versions=[2, 3])(lambda event, *_: new.append(event))
+    tester = framework.tester()
+    placed = Event.of("order", 1, "Placed", {"amount": 1}, version=1, tenant_id="acme", headers={"source": "web"})
+    paid = Event.of("order", 1, "Paid", b"\xff", version=2, schema_version=3)
+
+    outcomes = [tester.deliver(billing, event) for event in (paid, placed, placed, Event.of("order", 2, "Other", {}))]
+    assert outcomes == ["gap", "apply", "duplicate", "apply"]
+    assert [replace(event, topic="", headers=event.headers[:1]) for event in old] == [placed]
+    assert [event.value for event in new] == [b"\xff"]
+    for unreadable in Event.of("order", 3, "Paid", {}), Event.of("order", 3, "", {}):
+        with pytest.raises(LookupError):
+            tester.deliver(billing, unreadable)
+    tester.reset_consumer(billing)
+    assert tester.deliver(billing, placed) == "apply"
+
+
+def test_the_tester_stays_in_the_tests_transaction(framework: Framework, db: psycopg.Connection) -> None:
+    billing = framework.consumer(**BILLING)
+    billing.on("Placed")(lambda event, *handle: framework.execute("insert into effect values ('1')", *handle))
+    with pytest.raises(ZeroDivisionError), framework.transaction():
+        framework.emit("order", 1, "Placed", {})
+        tester = framework.tester()
+        [placed] = tester.emitted()
+        assert tester.deliver(billing, placed) == "apply"
+        with pytest.raises(Exception, match="effect_pkey"):
+            tester.deliver(billing, Event.of("order", 2, "Placed", {}))
+        assert tester.deliver(billing, placed) == "duplicate"
+        raise ZeroDivisionError
+    assert column(db, "select id from effect union all select consumer from processed_events") == []
+
+
+def test_lazy_and_missing_handlers_are_refused(framework: Framework) -> None:
+    async def coroutine(*_: object) -> None: ...
+
+    def generator(*_: object) -> Iterator[None]:
+        yield
+
+    billing = framework.consumer(**BILLING)
+    for handler in coroutine, generator:
+        with pytest.raises(TypeError):
+            billing.on("Placed")(handler)
+    with pytest.raises(TypeError):
+        billing.on(print)
+    with pytest.raises(ValueError, match="no handler"):
+        billing.run()
+    billing.on("Placed")(lambda *_: generator())
+    with pytest.raises(TypeError):
+        framework.tester().deliver(billing, Event.of("order", 1, "Placed", {}))
+    with pytest.raises(ValueError):
+        billing.on("Placed")(print)
+    with pytest.raises(ValueError, match="two consumers"):
+        walpost.run(billing, billing)
+
+
+@pytest.mark.parametrize("mistake", [{"topics": "orders"}, {"group": ""}, {"sweep_keep": 30}, {"topic": "orders"}])
+def test_bad_settings_are_refused(mistake: dict[str, Any]) -> None:
+    with pytest.raises((TypeError, ValueError)):
+        walpost.psycopg.Consumer(URL, **BILLING | mistake)
+
+
+def test_an_asynchronous_engine_is_refused() -> None:
+    billing = walpost.sqlalchemy.Consumer(create_async_engine(url_for("psycopg")), **BILLING)
+    billing.on("Placed")(print)
+    with pytest.raises(ValueError, match="synchronous"):
+        billing.run()
+
+
+def test_a_failure_is_parked_and_an_outage_is_not(framework: Framework, db: psycopg.Connection) -> None:
+    billing = framework.consumer(**BILLING, outage_exceptions=[ConnectionError])
+
+    @billing.on("Placed")
+    def fail(event: Event, *handle: Any) -> None:
+        framework.execute(f"insert into effect values ('{event.aggregate_id}')", *handle)
+        match event.aggregate_id:
+            case "bug":
+                raise ValueError("a NUL \0 and a surrogate \udc80")
+            case "caught":
+                with suppress(Exception):
+                    framework.execute("select 1 / 0", *handle)
+            case "deadlock":
+                framework.execute("do 'begin raise deadlock_detected; end'", *handle)
+            case "lost":
+                with suppress(Exception):
+                    framework.execute(LOSE_CONNECTION, *handle)
+            case "service":
+                raise RuntimeError from ConnectionRefusedError()
+
+    for outage in "deadlock", "lost", "service":
+        with open_inbox(billing) as inbox, pytest.raises(Exception):  # noqa: B017
+            receive(inbox, outage)
+    with open_inbox(billing) as inbox:
+        for key in "bug", "caught", "good":
+            receive(inbox, key)
+    assert column(db, FAILED) == ["bug", "caught"]
+    assert column(db, "select id from effect") == ["good"]
+
+
+def test_a_retry_that_loses_its_connection_backs_off(framework: Framework, db: psycopg.Connection) -> None:
+    billing = framework.consumer(**BILLING)
+    statements = ["select 1 / 0", LOSE_CONNECTION]
+    billing.on("Placed")(lambda event, *handle: framework.execute(statements.pop(0), *handle))
+    with open_inbox(billing) as inbox:
+        receive(inbox, "1")
+        db.execute("update parked_events set next_attempt_at = now()")
+        assert inbox.retry()
+        assert not inbox.retry()
+    assert column(db, "select attempts from parked_events") == [2]
+
+
+def test_odd_ids_and_times_reach_the_handler(framework: Framework) -> None:
+    billing = framework.consumer(**BILLING, any_id=True, from_beginning=False)
+    times = []
+    billing.on("Placed")(lambda event, *_: times.append(event.occurred_at))
+    with open_inbox(billing) as inbox:
+        receive(inbox, "1", id=17, aggregate_version=5, occurred_at="9999-12-31T23:59:59-10:00")
+        receive(inbox, "2", occurred_at="2026-01-02T00:00:00Z")
+    assert times == [None, datetime(2026, 1, 2, tzinfo=UTC)]
+
+
+def test_the_default_isolation_level_does_not_matter(framework: Framework, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PGOPTIONS", "-c default_transaction_isolation=serializable")
+    with open_inbox(framework.consumer(**BILLING)) as inbox:
+        assert not inbox.retry()
+
+
+def test_a_sessions_commit_only_flushes(db: psycopg.Connection) -> None:
+    billing = walpost.sqlalchemy.Consumer(sqlalchemy.create_engine(url_for("psycopg")), **BILLING)
+
+    @billing.on("Placed")
+    def commit(event: Event, session: Session) -> None:
+        session.execute(sqlalchemy.text("insert into effect values (:id)"), {"id": str(event.version)})
+        session.commit()
+        assert event.version != 2
+
+    with open_inbox(billing) as inbox:
+        for version in 2, 1:
+            receive(inbox, "1", aggregate_version=version)
+    assert column(db, "select id from effect") == ["1"]
+    assert column(db, "select aggregate_version from parked_events where reason = 'failed'") == [2]
+
+
+@pytest.mark.parametrize("alias", ["default", "manual"])
+def test_a_failed_on_commit_callback_parks_nothing(
+    db: psycopg.Connection, alias: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    billing = walpost.django.Consumer(using=alias, **BILLING)
+    billing.on("Placed")(lambda event: transaction.on_commit(lambda: 1 / 0, alias))
+    with open_inbox(billing) as inbox:
+        receive(inbox, "1")
+    assert column(db, "select consumer from processed_events") == ["billing"]
+    assert [(record.levelno, record.funcName) for record in caplog.records] == [(logging.ERROR, "transaction")]
+
+
+def test_django_reconnects_to_a_handlers_other_database(db: psycopg.Connection) -> None:
+    billing = walpost.django.Consumer(**BILLING)
+    billing.on("Placed")(lambda event: connections["other"].cursor().execute(event.aggregate_id))
+    with open_inbox(billing) as inbox:
+        with pytest.raises(Exception, match="terminating"):
+            receive(inbox, LOSE_CONNECTION)
+        receive(inbox, "select 1")
+    assert column(db, "select consumer from processed_events") == ["billing"]

@@ -1,0 +1,79 @@
+import io
+import re
+from pathlib import Path
+
+import psycopg
+import pytest
+import sqlalchemy
+from alembic.migration import MigrationContext
+from alembic.operations import Operations
+from django.core.management import call_command
+from django.test import override_settings
+from frameworks import Framework, column, url_for
+
+import walpost.alembic
+from walpost._tables import CONSUMER_VERSION
+
+TABLES = """select schemaname || '.' || tablename from pg_tables
+             where tablename in ('outbox_events', 'processed_events') order by 1"""
+BOTH = ["public.outbox_events", "public.processed_events"]
+
+
+def test_the_scripts_version_is_required_and_has_a_django_migration() -> None:
+    assert max(map(int, re.findall(r"function walpost_version_(\d+)", walpost.consumer_sql()))) == CONSUMER_VERSION
+    assert list(Path(walpost.__file__).parent.glob(f"django/consumer/migrations/*_version_{CONSUMER_VERSION}.py"))
+
+
+class Router:
+    def allow_migrate(self, db: str, app_label: str, **hints: object) -> bool:
+        return db == {"walpost_outbox": "default", "walpost_consumer": "other"}[app_label]
+
+
+def test_django_migrations_obey_routers(empty: psycopg.Connection) -> None:
+    empty.execute("create schema other")
+    with override_settings(DATABASE_ROUTERS=[Router()]):
+        for alias in "default", "other":
+            call_command("migrate", database=alias, verbosity=0)
+    assert column(empty, TABLES) == ["other.processed_events", "public.outbox_events"]
+
+
+def test_django_migrations_keep_existing_tables(db: psycopg.Connection) -> None:
+    with db.transaction():
+        walpost.psycopg.emit(db, "order", 1, "Placed", {})
+    for target in [], ["walpost_outbox", "zero"], []:
+        call_command("migrate", *target, verbosity=0)
+    assert column(db, "select event_type from outbox_events") == ["Placed"]
+
+
+@pytest.mark.parametrize("driver", ["psycopg", "psycopg2", "offline"])
+def test_alembic_runs_the_scripts_unchanged(empty: psycopg.Connection, driver: str) -> None:
+    def upgrade(context: MigrationContext) -> None:
+        with Operations.context(context):
+            walpost.alembic.create_outbox()
+            walpost.alembic.create_consumer_tables()
+
+    if driver == "offline":
+        script = io.StringIO()
+        options = {"as_sql": True, "output_buffer": script}
+        upgrade(MigrationContext.configure(url=url_for("psycopg"), dialect_opts={"paramstyle": "named"}, opts=options))
+        empty.execute(script.getvalue())
+    else:
+        with sqlalchemy.create_engine(url_for(driver)).begin() as connection:
+            upgrade(MigrationContext.configure(connection))
+    assert column(empty, TABLES) == BOTH
+    scripts = walpost.outbox_sql() + walpost.consumer_sql()
+    for body in column(
+        empty, "select prosrc from pg_proc where pronamespace::regnamespace::text in ('public', 'walpost')"
+    ):
+        assert body in scripts
+
+
+def test_autogenerate_ignores_every_table(db: psycopg.Connection) -> None:
+    tables = column(db, "select tablename from pg_tables where schemaname = 'public'")
+    assert [name for name in tables if walpost.alembic.include_object(None, name, "table", True, None)] == ["effect"]
+
+
+def test_the_tester_creates_the_tables(framework: Framework, db: psycopg.Connection) -> None:
+    db.execute("drop schema public cascade; create schema public")
+    framework.tester().create_tables()
+    assert column(db, TABLES) == BOTH

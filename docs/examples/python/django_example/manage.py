@@ -1,0 +1,9 @@
+"""Writes and consumes events with walpost and Django: manage.py write N START, and manage.py consume."""
+
+import os
+
+from django.core.management import execute_from_command_line
+
+if __name__ == "__main__":
+    os.environ.setdefault("DJANGO_SETTINGS_MODULE", "settings")
+    execute_from_command_line()
