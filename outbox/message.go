@@ -217,7 +217,7 @@ func (m *Message) known() *time.Time {
 	return instant(m.Time)
 }
 
-// rowTime returns the time that a backfill has added to an old row's record, or zero. Function walpost_row_time does the same.
+// rowTime returns the time that a backfill has added to an old row's record, or zero. Function walpost_dated does the same.
 func (m *Message) rowTime() time.Time {
 	for _, h := range m.Headers {
 		if h.Key == "walpost-row-time" && h.Value != nil {

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"strconv"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
 )
 
 var sweepRows = flag.Int("sweep.rows", 80_000, "the size of the table in TestSweepReadsItsTableOnce")
@@ -77,6 +79,28 @@ func TestRowTimeDatesABackfilledEvent(t *testing.T) {
 			undated("schema", now, rowTime(`{"schema":{"type":"string"},"payload":"%s"}`, 20*day)))
 		b.expect("recent malformed", `select string_agg(aggregate_id, ' ' order by n) from effects`)
 		b.expect("plain json schema", `select string_agg(aggregate_id, ' ' order by seq) from parked_events where reason = 'too_old' and occurred_at is null`)
+	}
+}
+
+// TestFailedEventIsDatedByItsRow fails an event whose record has an older timestamp than its row, as with columns.timestamp.
+// If parking dated it otherwise than receiving does, the consumer would repeat the event forever.
+func TestFailedEventIsDatedByItsRow(t *testing.T) {
+	t.Parallel()
+	for _, v := range []variant{{name: "Go"}, byRecord} {
+		b := setup(t)
+		c := b.consumer(ConsumerOptions{})
+		b.sweepBySQL(c, 10*day)
+		now := time.Now()
+		m := undated("a", now.Add(-20*day), Header{"walpost-row-time", now.Add(-2*day).UTC().AppendFormat(nil, time.RFC3339)})
+		calls := 0
+		must(0, v.process(b, c, m, func(ctx context.Context, tx pgx.Tx, m Message) error {
+			calls++
+			if calls > 1 {
+				return nil
+			}
+			return refuseEvent(ctx, tx, m)
+		}))
+		b.expect("failed", `select coalesce(string_agg(reason, ' '), '') from parked_events where occurred_at is null`)
 	}
 }
 

@@ -147,10 +147,15 @@ exception when data_exception then -- a day that the month lacks
   return null;
 end $$;
 
--- walpost_row_time returns the time that a backfill has added to an old row's record, or null.
-create or replace function {schema}walpost_row_time(header_names text[], header_values bytea[]) returns timestamptz language plpgsql strict as $$
+-- walpost_dated returns the event with a backfill's row time in place of a missing occurred_at.
+-- That time counts for the event's age, but is neither stored nor returned to the caller.
+create or replace function {schema}walpost_dated(e {schema}parked_events, header_names text[], header_values bytea[])
+returns {schema}parked_events language plpgsql as $$
 begin
-  return {schema}walpost_time({schema}walpost_header(header_names, header_values, '{walpost-row-time}'));
+  if e.occurred_at is null and header_names @> '{walpost-row-time}' then
+    e.occurred_at := {schema}walpost_time({schema}walpost_header(header_names, header_values, '{walpost-row-time}'));
+  end if;
+  return e;
 end $$;
 
 -- walpost_uuid reads a UUID: plain, without hyphens, in brackets or as a URN. It returns null for anything else.

@@ -205,10 +205,9 @@ end $$;
 create or replace function {schema}walpost_keep_stale(e {schema}parked_events, header_names text[], header_values bytea[])
 returns void language plpgsql as $$
 declare
-  by_id {schema}parked_events := e;
+  by_id {schema}parked_events := {schema}walpost_dated(e, header_names, header_values);
 begin
   by_id.aggregate_version := null; -- selects the floor of the ids
-  by_id.occurred_at := coalesce(e.occurred_at, {schema}walpost_row_time(header_names, header_values));
   if {schema}walpost_is_too_old(by_id, header_names @> '{walpost-replay}')
      or exists (select from {schema}parked_events where consumer = e.consumer and event_id = e.event_id) then
     return;
@@ -228,7 +227,6 @@ create or replace function {schema}receive_record(
 ) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
 declare
   e        {schema}parked_events;
-  dated    {schema}parked_events;
   decision record;
 begin
   perform {schema}walpost_check_call(consumer);
@@ -237,9 +235,7 @@ begin
     return;
   end if;
   e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
-  dated := e; -- the row's time counts for the event's age, but is neither stored nor returned as its occurred_at
-  dated.occurred_at := coalesce(e.occurred_at, {schema}walpost_row_time(header_names, header_values));
-  decision := {schema}walpost_decide(dated, header_names, from_beginning);
+  decision := {schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning);
   if decision.verdict = 'apply' and e.aggregate_version is not null then
     update {schema}consumer_positions p set version = e.aggregate_version, updated_at = now()
      where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
@@ -293,7 +289,8 @@ begin
     e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
   end if;
   if e.event_id = event_id then
-    if ({schema}walpost_decide(e, header_names, from_beginning)).verdict in ('apply', 'gap', 'held') then
+    if ({schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning)).verdict
+       in ('apply', 'gap', 'held') then
       delete from {schema}processed_events p where p.consumer = consumer and p.event_id = event_id;
       e.reason := 'failed';
       perform {schema}walpost_park(e, header_names, header_values);

@@ -314,10 +314,15 @@ begin
 exception when data_exception then -- a day that the month lacks
   return null;
 end $$;
--- walpost_row_time returns the time that a backfill has added to an old row's record, or null.
-create or replace function walpost_row_time(header_names text[], header_values bytea[]) returns timestamptz language plpgsql strict as $$
+-- walpost_dated returns the event with a backfill's row time in place of a missing occurred_at.
+-- That time counts for the event's age, but is neither stored nor returned to the caller.
+create or replace function walpost_dated(e parked_events, header_names text[], header_values bytea[])
+returns parked_events language plpgsql as $$
 begin
-  return walpost_time(walpost_header(header_names, header_values, '{walpost-row-time}'));
+  if e.occurred_at is null and header_names @> '{walpost-row-time}' then
+    e.occurred_at := walpost_time(walpost_header(header_names, header_values, '{walpost-row-time}'));
+  end if;
+  return e;
 end $$;
 -- walpost_uuid reads a UUID: plain, without hyphens, in brackets or as a URN. It returns null for anything else.
 create or replace function walpost_uuid(bytes bytea) returns uuid language plpgsql strict as $$
@@ -595,10 +600,9 @@ end $$;
 create or replace function walpost_keep_stale(e parked_events, header_names text[], header_values bytea[])
 returns void language plpgsql as $$
 declare
-  by_id parked_events := e;
+  by_id parked_events := walpost_dated(e, header_names, header_values);
 begin
   by_id.aggregate_version := null; -- selects the floor of the ids
-  by_id.occurred_at := coalesce(e.occurred_at, walpost_row_time(header_names, header_values));
   if walpost_is_too_old(by_id, header_names @> '{walpost-replay}')
      or exists (select from parked_events where consumer = e.consumer and event_id = e.event_id) then
     return;
@@ -617,7 +621,6 @@ create or replace function receive_record(
 ) returns setof walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
 declare
   e        parked_events;
-  dated    parked_events;
   decision record;
 begin
   perform walpost_check_call(consumer);
@@ -626,9 +629,7 @@ begin
     return;
   end if;
   e := walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
-  dated := e; -- the row's time counts for the event's age, but is neither stored nor returned as its occurred_at
-  dated.occurred_at := coalesce(e.occurred_at, walpost_row_time(header_names, header_values));
-  decision := walpost_decide(dated, header_names, from_beginning);
+  decision := walpost_decide(walpost_dated(e, header_names, header_values), header_names, from_beginning);
   if decision.verdict = 'apply' and e.aggregate_version is not null then
     update consumer_positions p set version = e.aggregate_version, updated_at = now()
      where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
@@ -681,7 +682,8 @@ begin
     e := walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
   end if;
   if e.event_id = event_id then
-    if (walpost_decide(e, header_names, from_beginning)).verdict in ('apply', 'gap', 'held') then
+    if (walpost_decide(walpost_dated(e, header_names, header_values), header_names, from_beginning)).verdict
+       in ('apply', 'gap', 'held') then
       delete from processed_events p where p.consumer = consumer and p.event_id = event_id;
       e.reason := 'failed';
       perform walpost_park(e, header_names, header_values);
