@@ -55,7 +55,7 @@ func cloneForRelease(t *testing.T, platforms string) (string, []string) {
 	if runtime.GOOS != "linux" {
 		t.Skip("a release is made on Linux")
 	}
-	testkit.DependOn(t, "..", "outbox", ".ci", "deploy", "README.md", "go.work")
+	testkit.DependOn(t, "..", "outbox", ".ci", "clients", "deploy", "README.md", "go.work")
 	// The developer's go command cannot fetch any of our modules.
 	developer := append([]string{"GOPRIVATE=github.com/walpost", "GIT_ALLOW_PROTOCOL=file", "PLATFORMS=" + platforms}, committer...)
 	repo := filepath.Join(t.TempDir(), "walpost")
@@ -157,8 +157,8 @@ func checkDownloads(t *testing.T, repo string, env []string, version string) {
 	runIn(t, again, env, ".ci/dist", version)
 	runIn(t, again, env, ".ci/image", version)
 	sums := []string{runIn(t, repo, nil, "cat", "dist/SHA256SUMS"), runIn(t, again, nil, "cat", "dist/SHA256SUMS")}
-	if sums[0] != sums[1] || strings.Count(sums[0], "\n") != 5 {
-		t.Errorf("the files are not the same, or not five:\n%s\n%s", sums[0], sums[1])
+	if sums[0] != sums[1] || strings.Count(sums[0], "\n") != 7 {
+		t.Errorf("the files are not the same, or not seven:\n%s\n%s", sums[0], sums[1])
 	}
 	runIn(t, dist, nil, "sha256sum", "--check", "SHA256SUMS")
 	name := fmt.Sprintf("walpost_%s_linux_%s", strings.TrimPrefix(version, "v"), runtime.GOARCH)
