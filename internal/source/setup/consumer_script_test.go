@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -29,6 +30,29 @@ func TestConsumerScriptBesideForeignProcessedEvents(t *testing.T) {
 	const receive = "select receive_record('billing', 't', 0, 0, 'a', '', '{id}', '{1}', now(), any_id => true)"
 	testkit.Exec(t, dsn, "create schema inbox; set search_path = inbox", script, "set search_path = inbox, public", receive)
 	testkit.Exec(t, dsn, "alter table processed_events rename to old_processed_events", script, script, receive)
+}
+
+// TestConsumerScriptBesideARunningConsumer runs the script between a consumer's locks on its bookmark and on the parked events.
+func TestConsumerScriptBesideARunningConsumer(t *testing.T) {
+	t.Parallel()
+	script, err := ConsumerScript()
+	must.OK(t, err)
+	dsn := testkit.Postgres(t, 0).NewDB(t)
+	migration := testkit.Connect(t, dsn)
+	testkit.ExecOn(t, migration, script)
+	consumer := testkit.Connect(t, dsn)
+	testkit.ExecOn(t, consumer, "begin; select open_partition('billing', 'billing', 't', 0, null, null, 0)")
+	done := make(chan error, 1)
+	go func() {
+		_, err := migration.Exec(t.Context(), script)
+		done <- err
+	}()
+	testkit.Await(t, "the script to wait", func() (waits bool) {
+		must.OK(t, consumer.QueryRow(t.Context(), "select pg_blocking_pids($1) <> '{}'", migration.PgConn().PID()).Scan(&waits))
+		return waits
+	})
+	_, err = consumer.Exec(t.Context(), "select receive_next('billing', 0, 't', 0, 0, 'a', '', '{id}', '{1}', now(), any_id => true); commit")
+	must.OK(t, errors.Join(err, <-done))
 }
 
 // TestConsumerTablesUnderDefaultPrivileges covers the printed script, the library, and the manual's statement for other tables.

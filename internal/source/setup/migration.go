@@ -110,6 +110,7 @@ func ConsumerScript() (string, error) {
 		{comment: "While this script waits for a lock, it blocks all consumers. If it times out, run it again.", sql: []string{lockTimeoutSQL}},
 		{sql: []string{refuseForeignProcessedEventsSQL}},
 		{sql: []string{unlessSQL(findTableSQL("processed_events"), statements[:repeatable]...)}},
+		{comment: "A running consumer locks its bookmark first, so any other order would deadlock.", sql: []string{"lock table consumer_starts"}},
 		{comment: "The remaining statements also upgrade outdated objects.", sql: statements[repeatable:]},
 		{comment: "A migration tool may run further migrations in this transaction.", sql: []string{"perform set_config('lock_timeout', callers_timeout, true)"}},
 	})

@@ -100,6 +100,9 @@ begin
 end $walpost$;
 end if; end $walpost_$;
 
+-- A running consumer locks its bookmark first, so any other order would deadlock.
+lock table consumer_starts;
+
 -- The remaining statements also upgrade outdated objects.
 alter table parked_events add column if not exists next_attempt_at timestamptz not null default now() + interval '1 minute';
 do $walpost$ begin
