@@ -157,8 +157,8 @@ func checkDownloads(t *testing.T, repo string, env []string, version string) {
 	runIn(t, again, env, ".ci/dist", version)
 	runIn(t, again, env, ".ci/image", version)
 	sums := []string{runIn(t, repo, nil, "cat", "dist/SHA256SUMS"), runIn(t, again, nil, "cat", "dist/SHA256SUMS")}
-	if sums[0] != sums[1] || strings.Count(sums[0], "\n") != 7 {
-		t.Errorf("the files are not the same, or not seven:\n%s\n%s", sums[0], sums[1])
+	if sums[0] != sums[1] || strings.Count(sums[0], "\n") != 9 {
+		t.Errorf("the files are not the same, or not nine:\n%s\n%s", sums[0], sums[1])
 	}
 	runIn(t, dist, nil, "sha256sum", "--check", "SHA256SUMS")
 	name := fmt.Sprintf("walpost_%s_linux_%s", strings.TrimPrefix(version, "v"), runtime.GOARCH)
