@@ -48,7 +48,7 @@ func (r *rig) buildFrameworks(ctx context.Context) (frameworks []framework, err 
 	if err := testkit.ExtractCommit(ctx, from.copied, copiedLoopsCommit); err != nil {
 		return nil, err
 	}
-	builders := map[string]func(context.Context, exampleSources) ([]framework, error){partSpring: r.buildSpring}
+	builders := map[string]func(context.Context, exampleSources) ([]framework, error){partPython: r.buildPython, partSpring: r.buildSpring}
 	for _, part := range r.opt.only {
 		built, err := builders[part](ctx, from)
 		if err != nil {
@@ -70,6 +70,40 @@ func (r *rig) handlerArgs(framework string) []string {
 	return []string{framework, strconv.Itoa(r.depositCount()), strconv.Itoa(depositAccounts)}
 }
 
+func (r *rig) buildPython(ctx context.Context, from exampleSources) ([]framework, error) {
+	const examples = "docs/examples/python"
+	venv := filepath.Join(r.dir.Path, "venv")
+	python := filepath.Join(venv, "bin/python")
+	for _, line := range [][]string{
+		{"python3", "-m", "venv", venv},
+		// The copied loop of psycopg needs the pool.
+		{python, "-m", "pip", "install", "-q", "-r", examples + "/requirements.txt", "psycopg-pool", "./clients/python"},
+	} {
+		if err := runIn(ctx, from.checkout, line[0], line[1:]...); err != nil {
+			return nil, err
+		}
+	}
+	current := filepath.Join(from.checkout, examples)
+	handler := func(kind string) exampleConsumer {
+		return exampleConsumer{
+			byHandler, append([]string{python, filepath.Join(from.checkout, "test/bench/testdata/handler_alone.py")}, r.handlerArgs(kind)...),
+			append(r.exampleEnv(), "PYTHONPATH="+current+":"+filepath.Join(current, "django_example"), "DJANGO_SETTINGS_MODULE=settings"),
+		}
+	}
+	consumer := func(name, tree, script string) exampleConsumer {
+		return exampleConsumer{name, []string{python, filepath.Join(tree, examples, script), "consume"}, r.exampleEnv()}
+	}
+	withLoop := func(kind string) []exampleConsumer {
+		script := kind + "_example.py"
+		return []exampleConsumer{handler(kind), consumer(byPackage, from.checkout, script), consumer(byCopiedLoop, from.copied, script)}
+	}
+	return []framework{
+		{"psycopg", withLoop("psycopg")},
+		{"SQLAlchemy", withLoop("sqlalchemy")},
+		{"Django", []exampleConsumer{handler("django"), consumer(byPackage, from.checkout, "django_example/manage.py")}},
+	}, nil
+}
+
 func (r *rig) buildSpring(ctx context.Context, from exampleSources) ([]framework, error) {
 	java, err := exec.LookPath("java")
 	if err != nil {
@@ -82,12 +116,12 @@ func (r *rig) buildSpring(ctx context.Context, from exampleSources) ([]framework
 	example := filepath.Join(from.checkout, "docs/examples/java/spring")
 	alone := filepath.Join(from.checkout, "test/bench/testdata/spring")
 	copied := filepath.Join(from.copied, "docs/examples/java")
-	maven := filepath.Join(from.checkout, ".ci/maven")
+	withJava := filepath.Join(from.checkout, ".ci/with-java")
 	for _, args := range [][]string{
 		{"-f", ".ci/java.xml", "--projects", ":walpost-spring-bench", "--also-make", "-Dmaven.test.skip", "package"},
 		{"-f", copied, "compile"},
 	} {
-		if err := runIn(ctx, from.checkout, maven, args...); err != nil {
+		if err := runIn(ctx, from.checkout, withJava, append([]string{"mvn", "-B", "-q"}, args...)...); err != nil {
 			return nil, err
 		}
 	}

@@ -1,0 +1,53 @@
+"""Calls an example's handler in one transaction for each event, without Kafka or the consumer.
+
+The arguments are psycopg, sqlalchemy or django, EVENTS and ACCOUNTS.
+"""
+
+import os
+import sys
+from collections.abc import Iterator
+from uuid import UUID
+
+from walpost import Event
+
+
+def deposits(count: int, accounts: int) -> Iterator[Event]:
+    for n in range(count):
+        value = b'{"amount": 1, "n": %d}' % n
+        yield Event(id=UUID(int=n), aggregate_type="account", aggregate_id=f"acct-{n % accounts}", type="", value=value)
+
+
+def with_psycopg(events: Iterator[Event]) -> None:
+    import psycopg
+    from psycopg_example import update_view
+
+    with psycopg.connect(os.environ["DATABASE_URL"], autocommit=True) as db:
+        for event in events:
+            with db.transaction():
+                update_view(event, db)
+
+
+def with_sqlalchemy(events: Iterator[Event]) -> None:
+    from sqlalchemy.orm import Session
+    from sqlalchemy_example import engine, update_view
+
+    for event in events:
+        with Session(engine) as session, session.begin():
+            update_view(event, session)
+
+
+def with_django(events: Iterator[Event]) -> None:
+    import django
+    from django.db import transaction
+
+    django.setup()
+    from bank.consumers import update_view
+
+    for event in events:
+        with transaction.atomic():
+            update_view(event)
+
+
+framework, count, accounts = sys.argv[1:]
+apply = {"psycopg": with_psycopg, "sqlalchemy": with_sqlalchemy, "django": with_django}[framework]
+apply(deposits(int(count), int(accounts)))
