@@ -26,7 +26,7 @@ func named(t *testing.T, name string) example {
 func TestExamplesWriteMessages(t *testing.T) {
 	tier.Long(t, tier.Compatible)
 	t.Parallel()
-	for _, name := range []string{"Java JDBC", "Python psycopg", "Node.js"} {
+	for _, name := range []string{"Java JDBC", "Node.js"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := named(t, name).prepare(t)
@@ -58,7 +58,7 @@ func TestLoadedAggregate(t *testing.T) {
 	here, err := filepath.Abs("testdata")
 	must.OK(t, err)
 	for name, run := range map[string][]string{
-		"Python SQLAlchemy": {"python3", filepath.Join(here, "loaded.py"), "{home}"},
+		"Python SQLAlchemy": {"python3", filepath.Join(here, "loaded.py")},
 		"Spring JPA":        {"java", "-XX:TieredStopAtLevel=1", "-cp", springClassPath, filepath.Join(here, "Loaded.java")},
 	} {
 		t.Run(name, func(t *testing.T) {

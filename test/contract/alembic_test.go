@@ -8,26 +8,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// TestAlembicRecipe creates walpost's tables in a revision, as docs/recipes.md describes. With that page's filter,
+// TestAlembicRecipe creates walpost's tables in a revision, as docs/python.md describes. With that page's filter,
 // the next generated revision changes only the service's own tables.
 func TestAlembicRecipe(t *testing.T) {
-	tier.Long(t, tier.Compatible)
+	tier.Long(t, tier.Clients)
 	t.Parallel()
-	alembic := example{
-		name:    "Alembic",
-		needs:   []string{"python3", "pip3"},
-		dir:     "test/contract/testdata/alembic",
-		install: pipInstall,
-		env:     []string{"PYTHONPATH={home}/packages"},
-	}.prepare(t)
+	alembic := pythonExample("Alembic").prepare(t)
 	dsn := asURL(t, testkit.Postgres(t, 0).NewDB(t))
 	dir := t.TempDir()
 	env := append(alembic.env, "DATABASE_URL="+dsn, "PROJECT="+dir, "RELAY="+program(t, "cmd/walpost"))
@@ -47,11 +39,11 @@ func TestAlembicRecipe(t *testing.T) {
 		return regexp.MustCompile(`op\.\w+\([^,)]*`).FindAllString(upgrade, -1)
 	}
 	general := manual.Read(t, "recipes.md", "Migration tools and test databases").Blocks("")
-	python := manual.Read(t, "recipes.md", "Alembic").Blocks("")
+	python := manual.Read(t, "python.md", "Alembic").Blocks("")
 	environment, err := os.ReadFile("testdata/alembic/env.py")
 	must.OK(t, err)
 
-	shell("alembic init migrations; cd migrations/versions; " + general[0])
+	shell("alembic init migrations")
 	write("env.py", string(environment))
 	write("versions/1_walpost.py", "revision = '1'\ndown_revision = None\n"+python[0])
 	shell(`alembic upgrade head; walpost init --dsn "$DATABASE_URL"`)
@@ -69,20 +61,7 @@ func TestAlembicRecipe(t *testing.T) {
 		t.Fatalf("got %q, want %q", got, want)
 	}
 
-	// SQLAlchemy and psycopg must not have taken a colon or a percent sign for a parameter.
-	const functionsSQL = `select prosrc from pg_proc where pronamespace = 'public'::regnamespace or proname = 'append_only'`
 	conn := testkit.Connect(t, dsn)
-	rows, err := conn.Query(t.Context(), functionsSQL)
-	must.OK(t, err)
-	bodies, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	must.OK(t, err)
-	printed := shell("cat migrations/versions/*.sql")
-	for _, body := range bodies {
-		if !strings.Contains(printed, body) {
-			t.Errorf("this function differs from the printed one:\n%s", body)
-		}
-	}
-
 	_, err = conn.Exec(t.Context(), "truncate outbox_events")
 	if err == nil {
 		t.Error("the migration's outbox allows TRUNCATE")

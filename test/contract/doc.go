@@ -37,4 +37,8 @@
 // An event also fails if its handler catches a statement's error or violates a deferred constraint.
 // It waits for a missing topic without creating it, and skips a tombstone that has no id.
 // At any other record that is not an event, it prints topic, partition and offset, and exits with 1.
+//
+// An example that uses the Python package or the Spring starter also keeps a bookmark. It applies the events again
+// whose effects a restore has lost, unless an operator has set the group's offset. If its group begins after the topic's
+// start, it exits with 1 at the first event that would wait for version 1.
 package contract

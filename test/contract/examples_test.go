@@ -13,7 +13,7 @@ type example struct {
 	needs []string
 	// dir is the example's folder, from the root of the repository. It is copied
 	// to the cache of the test kit, under a name made of its content, and install
-	// runs there, once. In install, run and env {home} is that copy.
+	// runs there, once. In install, run and env {home} is that copy, and {root} the checkout.
 	dir     string
 	only    []string // if set, the files and folders of dir that belong to the example
 	install [][]string
@@ -21,6 +21,8 @@ type example struct {
 	env     []string
 	// writeOnly is for an example that has no consumer of its own.
 	writeOnly bool
+	// packaged is for an example that uses the Python package or the Spring starter, and so keeps a bookmark.
+	packaged bool
 }
 
 // examples are all that the oracle runs. An installation is renamed when it is
@@ -41,22 +43,9 @@ var examples = []example{
 	},
 	springExample("Spring JDBC", "example.template.JdbcTemplateExample"),
 	springExample("Spring JPA", "example.jpa.JpaExample"),
-	{
-		name:    "Python psycopg",
-		needs:   []string{"python3", "pip3"},
-		dir:     "docs/examples/python",
-		install: pipInstall,
-		run:     []string{"python3", "{home}/psycopg_example.py"},
-		env:     []string{"PYTHONPATH={home}/packages"},
-	},
-	{
-		name:    "Python SQLAlchemy",
-		needs:   []string{"python3", "pip3"},
-		dir:     "docs/examples/python",
-		install: pipInstall,
-		run:     []string{"python3", "{home}/sqlalchemy_example.py"},
-		env:     []string{"PYTHONPATH={home}/packages"},
-	},
+	pythonExample("Python psycopg", "{root}/docs/examples/python/psycopg_example.py"),
+	pythonExample("Python SQLAlchemy", "{root}/docs/examples/python/sqlalchemy_example.py"),
+	pythonExample("Python Django", "{root}/docs/examples/python/django_example/manage.py"),
 	{
 		name:    "Node.js",
 		needs:   []string{"node", "npm"},
@@ -65,6 +54,3 @@ var examples = []example{
 		run:     []string{"node", "{home}/example.js"},
 	},
 }
-
-// pipInstall takes wheels only: nothing is built.
-var pipInstall = [][]string{{"python3", "-m", "pip", "install", "-q", "--only-binary", ":all:", "--target", "{home}/packages", "-r", "requirements.txt"}}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
 )
 
 // evict takes the members out of the group whose processes are dead. The broker
@@ -50,20 +51,31 @@ func (a *arena) describe() (state string, members []string) {
 // rewind resets the group's offsets to 0, as an operator does.
 func (a *arena) rewind() {
 	a.t.Helper()
+	a.commitOffset(0, "", partitions)
+	if a.committed() != 0 {
+		a.t.Fatal("the group's offsets are not reset")
+	}
+}
+
+// commitOffset commits an offset for the first count partitions, while the group has no consumer.
+func (a *arena) commitOffset(offset int64, metadata string, count int32) {
+	a.t.Helper()
 	a.evict()
 	reset := kmsg.NewOffsetCommitRequestTopic()
 	reset.Topic = a.topic
-	for p := range int32(partitions) {
+	for p := range count {
 		partition := kmsg.NewOffsetCommitRequestTopicPartition()
 		partition.Partition = p
+		partition.Offset = offset
+		partition.Metadata = &metadata
 		reset.Partitions = append(reset.Partitions, partition)
 	}
 	request := kmsg.NewPtrOffsetCommitRequest()
 	request.Group = a.name
 	request.Topics = append(request.Topics, reset)
-	if _, err := request.RequestWith(a.t.Context(), a.kafka); err != nil || a.committed() != 0 {
-		a.t.Fatalf("the group's offsets are not reset: %v", err)
-	}
+	response, err := request.RequestWith(a.t.Context(), a.kafka)
+	must.OK(a.t, err)
+	must.OK(a.t, kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode))
 }
 
 // committed is of how many records the group has committed the offset. Offsets

@@ -52,7 +52,7 @@ var carelessHandlers = map[string]handlerEdit{
 	},
 	"Python psycopg": {
 		file: "docs/examples/python/psycopg_example.py",
-		after: map[string]string{"(event.aggregate_id, amount),\n    )": `
+		after: map[string]string{"int(event.payload[\"amount\"])],\n    )": `
     try:
         db.execute("call audit()")
     except psycopg.errors.UniqueViolation:
@@ -63,7 +63,7 @@ var carelessHandlers = map[string]handlerEdit{
 	},
 	"Python SQLAlchemy": {
 		file: "docs/examples/python/sqlalchemy_example.py",
-		after: map[string]string{"view.events += 1": `
+		after: map[string]string{"session.add(row)": `
     session.flush()
     try:
         session.connection().exec_driver_sql("call audit()")
@@ -71,6 +71,18 @@ var carelessHandlers = map[string]handlerEdit{
         pass
     if event.aggregate_id == "rollback":
         session.rollback()`},
+		failing: []string{"rollback"},
+	},
+	"Python Django": {
+		file: "docs/examples/python/django_example/bank/consumers.py",
+		after: map[string]string{"row.save()": `
+    from django.db import IntegrityError, connection, transaction
+    try:
+        connection.cursor().execute("call audit()")
+    except IntegrityError:
+        pass
+    if event.aggregate_id == "rollback":
+        transaction.set_rollback(True)`},
 		failing: []string{"rollback"},
 	},
 	"Node.js": {
@@ -115,7 +127,10 @@ func (h handlerEdit) build(t *testing.T, c command) command {
 		}
 		c.run[1] = edited
 	case ".py":
-		c.run[1] = edited
+		must.OK(t, copyExample(filepath.Join(root, pythonSources), filepath.Join(dir, pythonSources)))
+		must.OK(t, os.Rename(edited, filepath.Join(dir, h.file)))
+		_, script, _ := strings.Cut(c.run[1], pythonSources)
+		c.run[1] = filepath.Join(dir, pythonSources, script)
 	}
 	return c
 }

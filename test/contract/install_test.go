@@ -59,7 +59,7 @@ func (e example) prepare(t *testing.T) command {
 		t.Fatalf("install the example %s: %v\nIts programs are there (%s), so its packages have to be, too: see whether their registry can be reached.",
 			e.name, err, strings.Join(e.needs, ", "))
 	}
-	return command{name: e.name, run: inHome(e.run, home), env: inHome(e.env, home)}
+	return command{name: e.name, run: inCheckout(t, inHome(e.run, home)), env: inCheckout(t, inHome(e.env, home))}
 }
 
 // runInstall runs one of the commands in the folder.
@@ -80,6 +80,16 @@ func inHome(texts []string, home string) []string {
 		all = append(all, strings.ReplaceAll(text, "{home}", home))
 	}
 	return all
+}
+
+// inCheckout replaces {root} with the checkout's absolute path.
+func inCheckout(t *testing.T, texts []string) []string {
+	checkout, err := filepath.Abs(root)
+	must.OK(t, err)
+	for i, text := range texts {
+		texts[i] = strings.ReplaceAll(text, "{root}", checkout)
+	}
+	return texts
 }
 
 // key is made of the files' names and content, and how they are installed.

@@ -27,7 +27,7 @@ var guardedTransactions = flag.Int("transactions", 2000, "size of TestRequireEve
 func newGuardedArena(t *testing.T, e command) *arena {
 	t.Helper()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
-	a := &arena{t: t, example: e, dsn: dsn, url: asURL(t, dsn), db: testkit.Connect(t, dsn)}
+	a := &arena{t: t, example: e, dsn: dsn, url: asURL(t, dsn), db: testkit.Connect(t, dsn), name: "unused"}
 	_, err := outbox.Migrate(t.Context(), a.db, outbox.MigrateOptions{})
 	must.OK(t, err)
 	a.exec(`create table account (id text primary key, balance bigint not null default 0, version bigint not null default 0)`)
@@ -46,7 +46,7 @@ func TestRequireEventWithFrameworks(t *testing.T) {
 	here, err := filepath.Abs("testdata")
 	must.OK(t, err)
 	for name, run := range map[string][]string{
-		"Python SQLAlchemy": {"python3", filepath.Join(here, "guarded.py"), "{home}"},
+		"Python SQLAlchemy": {"python3", filepath.Join(here, "guarded.py")},
 		"Node.js":           {"node", filepath.Join(here, "guarded.mjs"), "{home}"},
 		"Spring JPA":        {"java", "-XX:TieredStopAtLevel=1", "-cp", springClassPath, filepath.Join(here, "Guarded.java")},
 	} {
@@ -74,15 +74,13 @@ func TestRequireEventWithDjango(t *testing.T) {
 	t.Parallel()
 	guard, err := outbox.RequireEventStatements(outbox.RequireEventOptions{Table: "bank_account", Outboxes: []string{"bank_event"}})
 	must.OK(t, err)
-	e := example{
-		name: "Django", needs: []string{"python3", "pip3"}, dir: "test/contract/testdata/django", install: pipInstall,
-		run: []string{"python3", "-m", "django", "test", "bank.tests", "--noinput"},
-		env: []string{"PYTHONPATH={home}:{home}/packages", "DJANGO_SETTINGS_MODULE=settings"},
-	}.prepare(t)
+	e := pythonExample("Django", "-m", "django", "test", "bank.tests", "--noinput", "--settings=settings", "--pythonpath=testdata/django").prepare(t)
 	env := append(e.env, "DATABASE_URL="+asURL(t, testkit.Postgres(t, 0).NewDB(t)), "GUARD_SQL="+strings.Join(guard, ";\n"))
 	p := startProcess(t, env, e.run...)
 	p.must(0)
-	t.Log(p.output())
+	if strings.Contains(p.output(), "Ran 0 tests") {
+		t.Errorf("no test has run:\n%s", p.output())
+	}
 }
 
 // TestRequireEventThroughPgBouncer lets seven clients share three sessions. No correct transaction may be refused, and

@@ -55,14 +55,12 @@ func TestRestoreRecipe(t *testing.T) {
 
 // backUpConsumer copies the tables that the consumer writes. The outbox shares their database, and is not restored.
 func (a *arena) backUpConsumer() (restore func()) {
-	tables := []string{"account_view", "processed_events", "consumer_positions", "parked_events"}
+	tables := []string{"account_view", "processed_events", "consumer_positions", "parked_events", "consumer_starts"}
 	a.exec(`create schema backup`)
+	var script string // one transaction, because a consumer may be running
 	for _, table := range tables {
 		a.exec(fmt.Sprintf(`create table backup.%[1]s as table %[1]s`, table))
+		script += fmt.Sprintf(`delete from %[1]s; insert into %[1]s overriding system value table backup.%[1]s;`, table)
 	}
-	return func() {
-		for _, table := range tables {
-			a.exec(fmt.Sprintf(`truncate %[1]s; insert into %[1]s overriding system value table backup.%[1]s`, table))
-		}
-	}
+	return func() { a.exec(script) }
 }

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -33,48 +31,21 @@ import org.springframework.context.annotation.Import;
 // TestSpringPage builds the service of docs/spring.md outside the checkout, with a released jar, and runs the page's test.
 // After three kills, the service must have one invoice for each order.
 func TestSpringPage(t *testing.T) {
-	tier.Long(t, tier.Compatible)
+	tier.Long(t, tier.Clients)
 	t.Parallel()
 	needJava(t)
 	testkit.NeedTool(t, "micromamba")
 	dir := createPageProject(t)
 
-	dsn := testkit.Postgres(t, 0).NewDB(t)
-	name := testkit.Unique("page")
-	a := &arena{
-		t: t, dsn: dsn, db: testkit.Connect(t, dsn), brokers: testkit.Kafka(t).Addr(), name: name, topic: name + ".order",
-		source: []string{"--dsn", dsn, "--slot", name, "--publication", name, "--topic", name + ".<aggregate_type>"},
-	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(a.brokers...))
-	must.OK(t, err)
-	t.Cleanup(client.Close)
-	a.kafka = client
-	a.awaitCoordinator()
+	a := newPageArena(t)
 	a.example.run = append(strings.Fields("java "+quickJVM), "-jar", filepath.Join(dir, "target/shop-1.jar"))
 	a.example.env = []string{
-		"SPRING_DATASOURCE_URL=" + jdbcURL(t, dsn), "SPRING_DATASOURCE_HIKARI_MAXIMUMPOOLSIZE=4", "SPRING_KAFKA_BOOTSTRAPSERVERS=" + a.brokers[0],
-		"WALPOST_CONSUMERS_BILLING_GROUP=" + name, "WALPOST_CONSUMERS_BILLING_TOPICS=" + a.topic,
+		"SPRING_DATASOURCE_URL=" + jdbcURL(t, a.dsn), "SPRING_DATASOURCE_HIKARI_MAXIMUMPOOLSIZE=4", "SPRING_KAFKA_BOOTSTRAPSERVERS=" + a.brokers[0],
+		"WALPOST_CONSUMERS_BILLING_GROUP=" + a.name, "WALPOST_CONSUMERS_BILLING_TOPICS=" + a.topic,
 	}
 	runMaven(t, dir, a.example.env, []string{"BillingTest"}, "package") // the test also lets Flyway create the tables
 
-	a.exec(atWork)
-	a.exec(`create trigger work before insert on invoice for each row execute function work()`)
-	a.walpost("init").must(0)
-	testkit.CreateTopic(t, a.brokers, a.topic, partitions)
-	a.walpost("run", "--admin-listen", "127.0.0.1:0")
-	invoices := func() int { return a.number(`select count(*) from invoice`) }
-	for range 3 {
-		before := invoices()
-		service := a.start("200")
-		must.OK(t, service.await("it bills orders", func() bool { return invoices() >= before+20 }))
-		service.kill()
-		a.evict()
-	}
-	service := a.start("0")
-	must.OK(t, service.await("all offsets are committed", func() bool { return a.committed() >= a.number(`select count(*) from orders`) }))
-	must.OK(t, service.stop())
-	a.requireLines(`select o.id::text from orders o full join invoice i on (i.order_id, i.amount) = (o.id::text, o.amount)
-		group by o.id having count(i.id) <> 1 or o.id is null`)
+	a.checkInvoicesAfterKills("orders", "invoice")
 }
 
 // createPageProject installs a release of the starter as the page says, and returns a project with the page's code.

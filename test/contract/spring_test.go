@@ -25,13 +25,14 @@ var javaTools = []string{"java", "javac", "mvn"}
 // springExample returns an example that uses the starter. All of them share one build, in which the starter is a module.
 func springExample(name, class string) example {
 	return example{
-		name:    name,
-		needs:   javaTools,
-		dir:     ".",
-		only:    []string{".ci/java.xml", "clients/spring", "docs/examples/java"},
-		install: [][]string{{"mvn", "-q", "-B", "-f", ".ci/java.xml", "-pl", ":walpost-spring-example", "-am", "-Dmaven.test.skip", "package"}},
-		run:     strings.Fields("java " + quickJVM + " -cp " + springClassPath + " " + class),
-		env:     []string{"MAVEN_OPTS=" + quickJVM},
+		name:     name,
+		needs:    javaTools,
+		dir:      ".",
+		only:     []string{".ci/java.xml", "clients/spring", "docs/examples/java"},
+		install:  [][]string{{"mvn", "-q", "-B", "-f", ".ci/java.xml", "-pl", ":walpost-spring-example", "-am", "-Dmaven.test.skip", "package"}},
+		run:      strings.Fields("java " + quickJVM + " -cp " + springClassPath + " " + class),
+		env:      []string{"MAVEN_OPTS=" + quickJVM},
+		packaged: true,
 	}
 }
 
@@ -87,7 +88,7 @@ func runMaven(t *testing.T, dir string, env, classes []string, args ...string) {
 
 // TestSpringStarter runs the starter's own tests. Those that need servers are named *IT, so that a plain "mvn install" omits them.
 func TestSpringStarter(t *testing.T) {
-	tier.Long(t, tier.Compatible)
+	tier.Long(t, tier.Clients)
 	t.Parallel()
 	needJava(t)
 	dir := t.TempDir()

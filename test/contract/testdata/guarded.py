@@ -1,20 +1,18 @@
 """One correct deposit with SQLAlchemy, and three that require-event must refuse."""
 
 import sys
-from datetime import UTC, datetime
-
-sys.path.insert(0, sys.argv[1])
 
 from sqlalchemy import event
 from sqlalchemy.exc import IntegrityError
 from sqlalchemy.orm import Session
-from sqlalchemy_example import Account, OutboxEvent, deposit, engine, uuid7
+from sqlalchemy_example import Account, deposit, engine
+
+from walpost.sqlalchemy import emit
 
 
 def announce_separately():
     with Session(engine) as other, other.begin():
-        other.add(OutboxEvent(event_id=uuid7(), aggregate_type="account", aggregate_id="acct-0",
-                              event_type="Deposited", payload={}, occurred_at=datetime.now(UTC)))
+        emit(other, "account", "acct-0", "Deposited", {})
 
 
 def after_commit(session):
@@ -30,11 +28,11 @@ def second_connection(session):
 
 def autocommit(session):
     session.connection(execution_options={"isolation_level": "AUTOCOMMIT"})
-    deposit(session, uuid7(), "acct-0", 0)
+    session.get_one(Account, "acct-0").balance += 1
 
 
 with Session(engine) as session, session.begin():
-    deposit(session, uuid7(), "acct-0", 0)
+    deposit(session, "acct-0", 0)
 
 for mistake in after_commit, second_connection, autocommit:
     try:

@@ -7,7 +7,7 @@ from sqlalchemy import Column, MetaData, Table, Text, Uuid, create_engine, make_
 
 metadata = MetaData()
 Table("account", metadata, Column("id", Text, primary_key=True))
-# Like the SQLAlchemy example, the service maps only some columns of the outbox.
+# The service maps only some columns of the outbox.
 Table("outbox_events", metadata, Column("event_id", Uuid, primary_key=True))
 
 include_object = None  # FILTER

@@ -1,0 +1,42 @@
+package contract
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/tier"
+)
+
+const (
+	pythonSources      = "docs/examples/python"
+	pythonRequirements = "clients/python/tests/requirements.txt"
+)
+
+// pythonExample returns a command line for Python. All of them share one installation of the dependencies,
+// and import the package and the examples from the checkout.
+func pythonExample(name string, args ...string) example {
+	return example{
+		name:     name,
+		needs:    []string{"python3", "pip3"},
+		dir:      ".",
+		only:     []string{pythonRequirements, pythonSources + "/requirements.txt"},
+		install:  [][]string{{"python3", "-m", "pip", "install", "-q", "--only-binary", ":all:", "--target", "{home}/packages", "-r", pythonRequirements}},
+		run:      append([]string{"python3"}, args...),
+		env:      []string{"PYTHONPATH={home}/packages:{root}/clients/python/src:{root}/" + pythonSources},
+		packaged: true,
+	}
+}
+
+// TestPythonPackage runs the package's own tests. pytest fails if it finds none.
+func TestPythonPackage(t *testing.T) {
+	tier.Long(t, tier.Clients)
+	t.Parallel()
+	testkit.DependOn(t, root, "clients/python", "docs")
+	pytest := pythonExample("pytest", "-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", filepath.Join(root, "clients/python/tests")).prepare(t)
+	env := append(pytest.env,
+		"DATABASE_URL="+asURL(t, testkit.Postgres(t, 0).NewDB(t)),
+		"KAFKA_BROKERS="+strings.Join(testkit.Kafka(t).Addr(), ","))
+	startProcess(t, env, pytest.run...).must(0)
+}
