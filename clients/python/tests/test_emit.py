@@ -61,8 +61,8 @@ def test_a_binary_table_with_an_awkward_name(framework: Framework, db: psycopg.C
     with framework.transaction():
         framework.emit("order", 1, "Placed", b"\0\xff", table=table)
         framework.emit("order", 1, "Placed", AWKWARD, table=table)
-        with pytest.raises(ValueError):
-            framework.emit("order", 1, "Placed", b"\0\xff")
+    with pytest.raises(ValueError), framework.transaction():
+        framework.emit("order", 1, "Placed", b"\0\xff")
     binary, encoded = framework.tester(table=table).emitted()
     assert (binary.value, encoded.payload) == (b"\0\xff", AWKWARD)
 

@@ -17,6 +17,7 @@ from frameworks import URL, Framework, column, wait_until
 
 import walpost
 from walpost import BaseConsumer, ConsumerStoppedError
+from walpost._reader import read_metadata
 
 KAFKA = {"bootstrap.servers": os.environ["KAFKA_BROKERS"]}
 
@@ -95,6 +96,16 @@ def test_other_rebalance_protocols(db: psycopg.Connection, kafka: dict[str, str]
             wait_until(lambda key=key: result.done() or key in column(db, "select id from effect"))
         result.result()
     assert column(db, "select id from effect order by 1") == ["1", "2"]
+
+
+@pytest.mark.parametrize(
+    ("read", "meant"), [(b"walpost:a~U", "walpost:a"), (b"walpost:a\xc8\x7f", "walpost:a"), (b"walpost:b", "walpost:b")]
+)
+def test_random_bytes_after_a_mark_are_dropped(read: bytes, meant: str) -> None:
+    class Committed:  # which bytes a real client appends depends on its heap
+        metadata = property(lambda _: read.decode())
+
+    assert read_metadata(Committed(), "a") == meant
 
 
 def test_the_command_reports_why_it_cannot_run(empty: psycopg.Connection) -> None:

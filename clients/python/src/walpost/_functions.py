@@ -50,7 +50,7 @@ class Functions:
         self, topic: str, partition: int, group_offset: int, metadata: str, earliest: int
     ) -> tuple[int, str, str | None]:
         """Return the partition's first offset, the metadata for its commits, and a warning."""
-        arguments = (self._settings.group, topic, partition, group_offset, metadata.replace("\0", ""), earliest)
+        arguments = (self._settings.group, topic, partition, group_offset, metadata, earliest)
         offset, mark, warning = self._call("select * from open_partition(%s, %s, %s, %s, %s, %s, %s)", *arguments)[0]
         return offset, mark, warning
 

@@ -135,11 +135,10 @@ class Reader:
                 raise KafkaException(committed.error)
             partition = (committed.topic, committed.partition)
             earliest, _ = self._kafka.get_watermark_offsets(TopicPartition(*partition), _KAFKA_TIMEOUT)
+            metadata = read_metadata(committed, self._settings.group)
             sql = self._inbox.sql
             with sql.database.transaction():
-                offset, mark, warning = sql.open_partition(
-                    *partition, committed.offset, committed.metadata or "", earliest
-                )
+                offset, mark, warning = sql.open_partition(*partition, committed.offset, metadata, earliest)
             if warning:
                 logger.warning("%s", warning)
             self._kafka.seek(TopicPartition(*partition, offset))
@@ -193,3 +192,16 @@ class Reader:
             self._assigned.discard(partition)
             self._positions.pop(partition, None)
             self._uncommitted.pop(partition, None)
+
+
+def read_metadata(committed: TopicPartition, group: str) -> str:
+    """Return a commit's metadata, with nothing after the consumer's mark.
+
+    confluent-kafka reads metadata up to a NUL, which only it commits. Random bytes thus follow another client's mark.
+    """
+    try:
+        metadata = committed.metadata or ""
+    except UnicodeDecodeError as error:
+        metadata = error.object.decode(errors="replace")
+    mark = f"walpost:{group}"
+    return mark if metadata.startswith(mark) else metadata
