@@ -96,5 +96,5 @@ func TestSpringStarter(t *testing.T) {
 		"JDBC_URL=" + jdbcURL(t, testkit.Postgres(t, 0).NewDB(t)),
 		"KAFKA_BROKERS=" + strings.Join(testkit.Kafka(t).Addr(), ","),
 	}
-	runMaven(t, dir, env, []string{"EventTest", "OutboxIT", "SliceIT"}, "test", "-Dtest=*Test,*IT")
+	runMaven(t, dir, env, []string{"BookmarkIT", "EventTest", "KafkaIT", "ListenerIT", "MigrationIT", "OutboxIT", "SliceIT"}, "test", "-Dtest=*Test,*IT")
 }

@@ -21,7 +21,7 @@ import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.RowMapper;
 
 /** One consumer's calls of the SQL functions, in the caller's transaction. An error that needs an operator is a {@link Fault}. */
-record ConsumerSql(JdbcTemplate jdbc, String name, WalpostProperties.Consumer settings) {
+record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties.Consumer settings) {
     /** The version of the consumer's tables that these calls need. */
     static final int VERSION = 14;
 
@@ -106,11 +106,18 @@ record ConsumerSql(JdbcTemplate jdbc, String name, WalpostProperties.Consumer se
                     throw new Fault(OUTDATED, e);
                 }
                 if (FAULT_STATES.contains(cause.getSQLState())) {
-                    throw new Fault(cause.getMessage(), e); // the driver's message includes the hint
+                    throw new Fault(withProperties(cause.getMessage()), e); // the driver's message includes the hint
                 }
             }
             throw e;
         }
+    }
+
+    /** Adds the property of each SQL parameter that the message tells the operator to set. */
+    private String withProperties(String message) {
+        return Stream.of("from_beginning", "any_id").filter(parameter -> message.contains(" " + parameter + " "))
+                .map(parameter -> "\n  The property for " + parameter + " is walpost.consumers." + key + "." + parameter.replace('_', '-'))
+                .reduce(message, String::concat);
     }
 
     private Object[] toArguments(@Nullable ConsumerRecord<byte[], byte[]> record) {

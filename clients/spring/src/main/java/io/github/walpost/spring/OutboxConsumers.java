@@ -54,7 +54,7 @@ public class OutboxConsumers implements SmartInitializingSingleton, SmartLifecyc
             Database database = Database.find(beans, settings.dataSource(), settings.transactionManager());
             String group = settings.group() == null ? key : settings.group();
             Assert.state(inboxes.values().stream().noneMatch(other -> other.sql().name().equals(group)), "Two of walpost.consumers have the group " + group);
-            inboxes.put(key, new Inbox(new ConsumerSql(database.jdbc(), group, settings), new Handlers(beans, database.manager(), json), database));
+            inboxes.put(key, new Inbox(new ConsumerSql(database.jdbc(), key, group, settings), new Handlers(beans, database.manager(), json), database));
         });
         for (String name : beans.getBeanNamesForType(Object.class)) {
             Class<?> type = AutoProxyUtils.determineTargetClass(beans, name);

@@ -94,7 +94,7 @@ class KafkaIT {
             await().atMost(PATIENCE).untilAsserted(() -> assertThat(listeners.audited).containsExactly("outage", "commit", "good", "numbered", "later"));
             assertThat(listeners.billed).hasSize(2);
             assertThat(health.health().getStatus()).isEqualTo(Status.DOWN);
-            assertThat(context.getBean(OutboxConsumers.class).statuses().get("billing").problem()).contains(topic, "offset 3");
+            assertThat(context.getBean(OutboxConsumers.class).statuses().get("billing").problem()).contains(topic, "offset 3", "walpost.consumers.billing.any-id");
             ConsumerFactory<?, ?> own = context.getBean(ConsumerFactory.class);
             assertThat(own.getConfigurationProperties()).containsEntry("group.id", "own").containsEntry("auto.offset.reset", "latest");
         });
