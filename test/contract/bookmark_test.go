@@ -10,12 +10,12 @@ import (
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// TestPackagesKeepABookmark takes each user of a package through restores of its database, an operator's offset,
+// TestPythonKeepsABookmark takes each Python example through restores of its database, an operator's offset,
 // and a group that starts late. All records are in one partition.
-func TestPackagesKeepABookmark(t *testing.T) {
+func TestPythonKeepsABookmark(t *testing.T) {
 	tier.Long(t, tier.Clients)
 	t.Parallel()
-	forEachPackaged(t, func(t *testing.T, e command) {
+	forEachPython(t, func(t *testing.T, e command) {
 		a := newArena(t, e)
 		a.checkRestores()
 		a.checkOperatorsOffset()
@@ -23,9 +23,10 @@ func TestPackagesKeepABookmark(t *testing.T) {
 	})
 }
 
-func forEachPackaged(t *testing.T, check func(*testing.T, command)) {
+// forEachPython checks the Python examples. The Spring starter has the same checks in its BookmarkIT.
+func forEachPython(t *testing.T, check func(*testing.T, command)) {
 	for _, e := range examples {
-		if e.packaged {
+		if strings.HasPrefix(e.name, "Python") {
 			t.Run(e.name, func(t *testing.T) {
 				t.Parallel()
 				check(t, e.prepare(t))

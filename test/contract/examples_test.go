@@ -21,8 +21,6 @@ type example struct {
 	env     []string
 	// writeOnly is for an example that has no consumer of its own.
 	writeOnly bool
-	// packaged is for an example that uses the Python package or the Spring starter, and so keeps a bookmark.
-	packaged bool
 }
 
 // examples are all that the oracle runs. An installation is renamed when it is

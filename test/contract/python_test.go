@@ -18,14 +18,13 @@ const (
 // and import the package and the examples from the checkout.
 func pythonExample(name string, args ...string) example {
 	return example{
-		name:     name,
-		needs:    []string{"python3", "pip3"},
-		dir:      ".",
-		only:     []string{pythonRequirements, pythonSources + "/requirements.txt"},
-		install:  [][]string{{"python3", "-m", "pip", "install", "-q", "--only-binary", ":all:", "--target", "{home}/packages", "-r", pythonRequirements}},
-		run:      append([]string{"python3"}, args...),
-		env:      []string{"PYTHONPATH={home}/packages:{root}/clients/python/src:{root}/" + pythonSources},
-		packaged: true,
+		name:    name,
+		needs:   []string{"python3", "pip3"},
+		dir:     ".",
+		only:    []string{pythonRequirements, pythonSources + "/requirements.txt"},
+		install: [][]string{{"python3", "-m", "pip", "install", "-q", "--only-binary", ":all:", "--target", "{home}/packages", "-r", pythonRequirements}},
+		run:     append([]string{"python3"}, args...),
+		env:     []string{"PYTHONPATH={home}/packages:{root}/clients/python/src:{root}/" + pythonSources},
 	}
 }
 

@@ -15,20 +15,18 @@ var shortPollFiles = map[string]string{
 	"Python Django":     pythonSources + "/django_example/settings.py",
 }
 
-// TestPackagesSurviveASlowHandler lets a handler outlast the poll interval at each attempt. The consumer loses its
+// TestPythonSurvivesASlowHandler lets a handler outlast the poll interval at each attempt. The consumer loses its
 // partitions, and must then join again, and apply that event and the next once.
-func TestPackagesSurviveASlowHandler(t *testing.T) {
+func TestPythonSurvivesASlowHandler(t *testing.T) {
 	tier.Long(t, tier.Clients)
 	t.Parallel()
-	forEachPackaged(t, func(t *testing.T, e command) {
-		if file, ok := shortPollFiles[e.name]; ok {
-			const settings = `, "max.poll.interval.ms": 6000, "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000`
-			e = handlerEdit{file: file, after: map[string]string{`os.environ["KAFKA_BROKERS"]`: settings}}.build(t, e)
-		}
+	forEachPython(t, func(t *testing.T, e command) {
+		const settings = `, "max.poll.interval.ms": 6000, "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000`
+		e = handlerEdit{file: shortPollFiles[e.name], after: map[string]string{`os.environ["KAFKA_BROKERS"]`: settings}}.build(t, e)
 		a := newArena(t, e)
 		a.exec(`create function dawdle() returns trigger language plpgsql as 'begin perform pg_sleep(10); return new; end'`)
 		a.exec(`create trigger dawdle before insert on account_view for each row when (new.id = 'slow') execute function dawdle()`)
-		consumer := a.consumeWith(`SPRING_APPLICATION_JSON={"spring.kafka.consumer.properties.max.poll.interval.ms": 6000}`)
+		consumer := a.consumeWith()
 		a.deliver(consumer, deposit("first", 0, oneDeposit))
 		_, before := a.describe()
 		a.deliver(consumer, deposit("slow", 0, oneDeposit), deposit("next", 0, oneDeposit))

@@ -25,14 +25,13 @@ var javaTools = []string{"java", "javac", "mvn"}
 // springExample returns an example that uses the starter. All of them share one build, in which the starter is a module.
 func springExample(name, class string) example {
 	return example{
-		name:     name,
-		needs:    javaTools,
-		dir:      ".",
-		only:     []string{".ci/java.xml", "clients/spring", "docs/examples/java"},
-		install:  [][]string{{"mvn", "-q", "-B", "-f", ".ci/java.xml", "-pl", ":walpost-spring-example", "-am", "-Dmaven.test.skip", "package"}},
-		run:      strings.Fields("java " + quickJVM + " -cp " + springClassPath + " " + class),
-		env:      []string{"MAVEN_OPTS=" + quickJVM},
-		packaged: true,
+		name:    name,
+		needs:   javaTools,
+		dir:     ".",
+		only:    []string{".ci/java.xml", "clients/spring", "docs/examples/java"},
+		install: [][]string{{"mvn", "-q", "-B", "-f", ".ci/java.xml", "-pl", ":walpost-spring-example", "-am", "-Dmaven.test.skip", "package"}},
+		run:     strings.Fields("java " + quickJVM + " -cp " + springClassPath + " " + class),
+		env:     []string{"MAVEN_OPTS=" + quickJVM},
 	}
 }
 
