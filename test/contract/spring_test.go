@@ -28,7 +28,7 @@ func springExample(name, class string) example {
 		name:    name,
 		needs:   javaTools,
 		dir:     ".",
-		only:    []string{".ci/java.xml", "clients/spring", "docs/examples/java"},
+		only:    []string{".ci/java.xml", "clients/spring", "docs/examples/java", "test/bench/testdata/spring"}, // all modules of java.xml
 		install: [][]string{{"mvn", "-q", "-B", "-f", ".ci/java.xml", "-pl", ":walpost-spring-example", "-am", "-Dmaven.test.skip", "package"}},
 		run:     strings.Fields("java " + quickJVM + " -cp " + springClassPath + " " + class),
 		env:     []string{"MAVEN_OPTS=" + quickJVM},
