@@ -22,6 +22,7 @@ var (
 const (
 	deliveriesPerSeed = 250
 	twinsKeep         = 10 * day
+	twinsPartition    = 2
 )
 
 // TestDifferentialDeliveries gives a consumer in Go and one in SQL the same duplicates, gaps, failures, retries, skips and sweeps.
@@ -35,7 +36,12 @@ func TestDifferentialDeliveries(t *testing.T) {
 		b.exec(`truncate effects, processed_events, consumer_positions, parked_events, consumer_floors`)
 		w := newTwins(b, *differentialSeed+uint64(n))
 		for range deliveriesPerSeed {
-			outcomes[w.deliver(w.nextMessage())]++
+			m := w.nextMessage()
+			outcome := w.deliver(m)
+			if outcome == "gap held" && m.Version > 0 {
+				outcome = "first version held"
+			}
+			outcomes[outcome]++
 			switch w.random.IntN(60) {
 			case 0:
 				w.sweep()
@@ -49,7 +55,7 @@ func TestDifferentialDeliveries(t *testing.T) {
 		w.retry()
 	}
 	t.Log(outcomes)
-	for _, outcome := range []string{"apply", "duplicate", "stale", "gap gap", "gap held", "gap failed", "gap too_old", "skipped", "not next"} {
+	for _, outcome := range []string{"apply", "duplicate", "stale", "gap gap", "gap held", "first version held", "gap failed", "gap too_old", "asked", "skipped", "not next"} {
 		if outcomes[outcome] == 0 {
 			t.Errorf("no delivery had the outcome %q", outcome)
 		}
@@ -70,18 +76,21 @@ type twins struct {
 }
 
 func newTwins(b *bench, seed uint64) *twins {
-	first := []FirstPolicy{FirstAny, FirstOne}[seed%2]
-	return &twins{
+	first := []FirstPolicy{FirstAny, FirstOne, 0}[seed%3]
+	w := &twins{
 		bench: b, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), versions: map[string]int{}, failing: map[uuid.UUID]int{},
 		inGo:  b.consumer(ConsumerOptions{Name: "go", FirstVersion: first}),
 		inSQL: sqlConsumer{b.consumer(ConsumerOptions{Name: "sql", FirstVersion: first}), true},
 	}
+	b.beginAt(variant{}, w.inGo, twinsPartition, 1)
+	b.beginAt(byRecord, w.inSQL.Consumer, twinsPartition, 1)
+	return w
 }
 
 // newMessage creates an aggregate's next event, or rarely a second event of its last version.
 func (w *twins) newMessage() Message {
 	r := w.random
-	kind := pick(r, "versioned", "versioned", "versioned", "plain", "plain", "mixed", "mixed", "")
+	kind := pick(r, "versioned", "versioned", "versioned", "plain", "plain", "mixed", "mixed", "from zero", "from zero", "")
 	key := ""
 	if kind != "" {
 		key = fmt.Sprint(kind, len(w.sent)/50+r.IntN(2))
@@ -97,10 +106,15 @@ func (w *twins) newMessage() Message {
 		}
 		pairs = append(pairs, "aggregateVersion", fmt.Sprint(w.versions[key]))
 	}
-	record := Record{Topic: "outbox.event.order", Partition: 2, Offset: r.Int64(), Key: []byte(key), Time: pick(r, at, at, time.Time{})}
+	isZero := kind == "from zero" && w.versions[key] == 0
+	if kind == "from zero" {
+		pairs = append(pairs, "aggregateVersion", fmt.Sprint(w.versions[key]))
+		w.versions[key]++
+	}
+	record := Record{Topic: "outbox.event.order", Partition: twinsPartition, Offset: r.Int64(), Key: []byte(key), Time: pick(r, at, at, time.Time{})}
 	record.Value = binary.BigEndian.AppendUint64(nil, r.Uint64())
 	m := must(ParseWith(record, headers(pairs...), ParseOptions{AnyID: true}))
-	if r.IntN(10) == 0 {
+	if r.IntN(10) == 0 || isZero {
 		w.failing[m.ID] = 1 + r.IntN(2)
 	}
 	return m
@@ -113,6 +127,12 @@ func (w *twins) nextMessage() Message {
 		if w.random.IntN(3) == 0 {
 			m.Time = time.Now()
 			m.Headers = append([]Header{{"walpost-replay", []byte("1")}}, m.Headers...)
+		}
+		for range w.random.IntN(3) { // a backfill's header, perhaps twice or malformed
+			written := time.Now().Add(-pick(w.random, 2*day, 2*twinsKeep)).UTC().Format(time.RFC3339)
+			value := []byte(oddValue(w.random, []string{written, written, "soon"}))
+			m.Time = time.Now()
+			m.Headers = append([]Header{{"walpost-row-time", pick(w.random, value, value, nil)}}, m.Headers...)
 		}
 		return m
 	}
@@ -138,7 +158,14 @@ func (w *twins) handler(consumer string) Handler {
 
 // deliver gives both consumers the message, and returns their outcome.
 func (w *twins) deliver(m Message) string {
-	result := must(w.inGo.Process(w.ctx, m, w.handler("go")))
+	result, err := w.inGo.Process(w.ctx, m, w.handler("go"))
+	if errors.Is(err, ErrGap) {
+		if _, err := w.inSQL.receive(w.ctx, m, w.handler("sql")); sqlState(err) != "WP002" {
+			w.Fatalf("seed %d, %s: only Go asks for a first version: %v", w.seed, &m, err)
+		}
+		return "asked"
+	}
+	must(0, err)
 	want := result.Outcome.String()
 	if result.Outcome == Applied {
 		want = "apply"

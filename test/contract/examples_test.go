@@ -13,8 +13,9 @@ type example struct {
 	needs []string
 	// dir is the example's folder, from the root of the repository. It is copied
 	// to the cache of the test kit, under a name made of its content, and install
-	// runs there, once. In install, run and env {home} is that copy.
+	// runs there, once. In install, run and env {home} is that copy, and {root} the checkout.
 	dir     string
+	only    []string // if set, the files and folders of dir that belong to the example
 	install [][]string
 	run     []string
 	env     []string
@@ -38,37 +39,11 @@ var examples = []example{
 		install: [][]string{{"mvn", "-q", "-B", "compile"}},
 		run:     []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "{home}/target/classes:{home}/target/lib/*", "example.jdbc.JdbcExample"},
 	},
-	{
-		name:    "Java Spring Kafka", // its writer is JdbcTemplateExample
-		needs:   []string{"java", "javac", "mvn"},
-		dir:     "docs/examples/java",
-		install: [][]string{{"mvn", "-q", "-B", "compile"}},
-		run:     []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "{home}/target/classes:{home}/target/lib/*", "example.spring.SpringKafkaExample"},
-	},
-	{
-		name:      "Java JPA",
-		needs:     []string{"java", "javac", "mvn"},
-		dir:       "docs/examples/java",
-		install:   [][]string{{"mvn", "-q", "-B", "compile"}},
-		run:       []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "{home}/target/classes:{home}/target/lib/*", "example.jpa.JpaExample"},
-		writeOnly: true,
-	},
-	{
-		name:    "Python psycopg",
-		needs:   []string{"python3", "pip3"},
-		dir:     "docs/examples/python",
-		install: pipInstall,
-		run:     []string{"python3", "{home}/psycopg_example.py"},
-		env:     []string{"PYTHONPATH={home}/packages"},
-	},
-	{
-		name:    "Python SQLAlchemy",
-		needs:   []string{"python3", "pip3"},
-		dir:     "docs/examples/python",
-		install: pipInstall,
-		run:     []string{"python3", "{home}/sqlalchemy_example.py"},
-		env:     []string{"PYTHONPATH={home}/packages"},
-	},
+	springExample("Spring JDBC", "example.template.JdbcTemplateExample"),
+	springExample("Spring JPA", "example.jpa.JpaExample"),
+	pythonExample("Python psycopg", "{root}/docs/examples/python/psycopg_example.py"),
+	pythonExample("Python SQLAlchemy", "{root}/docs/examples/python/sqlalchemy_example.py"),
+	pythonExample("Python Django", "{root}/docs/examples/python/django_example/manage.py"),
 	{
 		name:    "Node.js",
 		needs:   []string{"node", "npm"},
@@ -77,6 +52,3 @@ var examples = []example{
 		run:     []string{"node", "{home}/example.js"},
 	},
 }
-
-// pipInstall takes wheels only: nothing is built.
-var pipInstall = [][]string{{"python3", "-m", "pip", "install", "-q", "--only-binary", ":all:", "--target", "{home}/packages", "-r", "requirements.txt"}}
