@@ -46,11 +46,12 @@ func (r *receiver) add(record topic.Record) {
 }
 
 // verdict returns what was wrong with the records since the last call. Exactly the given events must have been repeated.
+// They may come a third time, because a deduplication scan that finds a key's last event twice sends it again.
 func (r *receiver) verdict(wantRepeated []event) []string {
 	faults := r.faults
 	for _, e := range wantRepeated {
-		if i := slices.Index(r.repeated, e); i >= 0 {
-			r.repeated = slices.Delete(r.repeated, i, i+1)
+		if slices.Contains(r.repeated, e) {
+			r.repeated = slices.DeleteFunc(r.repeated, func(other event) bool { return other == e })
 		} else {
 			faults = append(faults, fmt.Sprintf("version %d of order %d is marked as repeated, but is not", e.Version, e.Order))
 		}
@@ -75,7 +76,7 @@ func TestReceiver(t *testing.T) {
 		"swapped":               {versions: []int{1, 3, 2}, faults: 2},
 		"repeated":              {versions: []int{1, 2, 2}, faults: 1},
 		"repeated as marked":    {versions: []int{1, 2, 1}, repeated: []event{{7, 1}}},
-		"repeated more often":   {versions: []int{1, 1, 1}, repeated: []event{{7, 1}}, faults: 1},
+		"another one repeated":  {versions: []int{1, 2, 1, 2}, repeated: []event{{7, 1}}, faults: 1},
 		"marked without repeat": {versions: []int{1, 2}, repeated: []event{{7, 1}}, faults: 1},
 	} {
 		r := newReceiver()
