@@ -82,6 +82,7 @@ var mayImport = map[string][]string{
 	"internal/command/configcmd": {"internal/command", "internal/command/initcmd", "internal/config"},
 	"internal/command/debeziumcmd": {
 		"internal/command", "internal/command/comparecmd", "internal/command/takeovercmd", "internal/config", "internal/debezium/connectorconfig",
+		"internal/debezium/start",
 	},
 	"internal/command/drillcmd": {
 		"internal/command", "internal/command/drill", "internal/command/replaycmd", "internal/config", "internal/config/connection", "internal/pg",
