@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/prometheus/client_golang v1.24.1
-	github.com/walpost/walpost/outbox v0.0.0-20270105091040-28b847681170
+	github.com/walpost/walpost/outbox v0.0.0-20270108100935-154b91dc73b6
 )
 
 require (
