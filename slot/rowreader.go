@@ -218,12 +218,8 @@ const byRefSQL = `select %s
  order by u.walpost_n`
 
 // boundsSQL returns a condition that every row of the partitions $1 meets. Without it, the server looks for each ctid in
-// every partition. It uses no key with an expression, which is the owner's code, or with a collation, which may have changed.
-const boundsSQL = `
-select ' and (' || string_agg(coalesce(case when not exists (
-         select from pg_partition_ancestors(p.oid::regclass) a join pg_partitioned_table on partrelid = a.relid
-          where partexprs is not null or 0 <> any (partcollation::oid[])) then pg_get_partition_constraintdef(p.oid) end, 'true'), ' or ') || ')'
-  from unnest($1::text::oid[]) p (oid)`
+// every partition.
+var boundsSQL = `select ' and (' || string_agg(` + pg.PartitionBounds("p.oid") + `, ' or ') || ')' from unnest($1::text::oid[]) p (oid)`
 
 // readBounds sets bounds for the partitions with the given OIDs.
 func (r *rowReader) readBounds(ctx context.Context, oids []string) error {

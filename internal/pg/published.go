@@ -52,3 +52,11 @@ func Partitions(table string) string {
   union all select inhrelid, inhparent from below join pg_inherits on inhparent = relid)
 select * from below)`
 }
+
+// PartitionBounds returns SQL for the text of a condition that every row of a partition meets. partition is an SQL expression
+// for its OID. The condition uses no key with an expression, which is the owner's code, or with a collation, which may have changed.
+func PartitionBounds(partition string) string {
+	return `coalesce(case when not exists (
+  select from pg_partition_ancestors(` + partition + `::regclass) a join pg_partitioned_table on partrelid = a.relid
+   where partexprs is not null or 0 <> any (partcollation::oid[])) then pg_get_partition_constraintdef(` + partition + `) end, 'true')`
+}

@@ -35,14 +35,14 @@ func (l *leaf) quoted() string { return pg.QuoteQualified(l.Schema, l.Name) }
 
 // The end of a partition's range is told where it is a time. A partition of another kind is
 // never over. The size is required: the quotes keep pg.Inquire from replacing it with null.
-const leavesSQL = `
+var leavesSQL = `
 select n.nspname, c.relname, "pg_relation_size"(c.oid) / current_setting('block_size')::int,
        p.relid <> $1::bigint::oid and coalesce(case when pg_get_expr(c.relpartbound, c.oid) ~ 'TO \(''\d{4}-\d\d-\d\d[ 0-9:.+-]*''\)$'
             then substring(pg_get_expr(c.relpartbound, c.oid) from 'TO \(''([^'']+)''\)$')::timestamptz end <= $2::timestamptz, false),
        pg_has_role(c.relowner, 'usage') and named, c.oid || '/' || c.relfilenode, coalesce(pg_stat_get_tuples_inserted(c.oid), 0),
        coalesce(pg_stat_get_tuples_deleted(c.oid), 0),
        coalesce((select inhparent::regclass::text from pg_inherits where inhrelid = c.oid and c.relispartition), ''), c.oid,
-       case when named or not $3 then '' else format('t.tableoid = %L::oid and (%s)', c.oid, coalesce(pg_get_partition_constraintdef(c.oid), 'true')) end
+       case when named or not $3 then '' else format('t.tableoid = %L::oid and (%s)', c.oid, ` + pg.PartitionBounds("c.oid") + `) end
   from (select $1::bigint::oid::regclass as relid where not $3 union all select relid from pg_partition_tree($1::bigint::oid::regclass) where isleaf and $3) p
   join pg_class c on c.oid = p.relid join pg_namespace n on n.oid = c.relnamespace,
        lateral (select has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select') and has_table_privilege(c.oid, 'delete') as named) granted
