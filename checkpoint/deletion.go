@@ -34,6 +34,9 @@ type Deletions struct {
 	TableDropped bool
 	// ByOthers reports that walpost has counted a deletion that was not its own, in this period or an earlier one.
 	ByOthers bool
+	// OutsideDefault reports that others have deleted rows in this period, and not just from default partitions, out of
+	// which operators move rows.
+	OutsideDefault bool
 	// In is the period of the statistics. Counts of two periods cannot be compared. It is empty if the server does not
 	// count, or refuses a part of its statistics.
 	In string
@@ -115,6 +118,16 @@ func (s *Store) Deleted(ctx context.Context, tables []uint32) (d Deletions, err 
 		}
 		return d, err
 	})
+}
+
+// DeletedFromPolled counts the rows deleted from the table of a cursor, which need not exist. Only Rows, Cleaned and
+// Lately are meaningful. It writes nothing.
+func DeletedFromPolled(ctx context.Context, conn *pgx.Conn, cursor string, table uint32) (Deletions, error) {
+	d, err := countDeletions(ctx, conn, cursor, []uint32{table}, []feature{featureWAL, featureWALFile})
+	if errors.Is(err, ErrNoStore) {
+		d.Rows, _, err = inquireOne[int64](ctx, conn, bind("countDeletedRows", args{"table": int64(table)}))
+	}
+	return d, err
 }
 
 func countDeletions(ctx context.Context, conn *pgx.Conn, slot string, tables []uint32, lacking []feature) (Deletions, error) {

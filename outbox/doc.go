@@ -69,13 +69,15 @@
 //     that keeps crashing the process is parked until you call [Consumer.Resume].
 //   - A version is missing. Later versions are parked until it arrives. If it is lost, publish it again, or call
 //     [Consumer.ContinueAt]. That includes version 1, so set [FirstAny] if the group will not read each aggregate's first event.
+//     Version 0 counts as no version, but an aggregate's first version waits while such an event is parked before it.
 //   - A new event has a version that its aggregate has passed, as when the record's key is a tenant. It is [Stale] and
 //     not applied, but kept as a resolved row of parked_events. Fix the key, or set [IgnoreVersions].
 //   - processed_events grows. Set Floor and call [Consumer.Sweep], or use [ByVersion], which keeps one row
 //     for each aggregate. An event older than the floor is parked, since it could be a forgotten duplicate.
 //
-// An event's age comes from its id (UUID version 7), else from the header occurred_at, else from the record's time unless
-// the record has the header walpost-replay. Without any of these it is too old. Clocks may differ by less than an hour.
+// An event's age comes from its id (UUID version 7), else from the header occurred_at, else from a backfill's header walpost-row-time,
+// else from the record's time unless the record has the header walpost-replay. Without any of these it is too old.
+// Clocks may differ by less than an hour.
 //
 // # Guarantees
 //
@@ -88,8 +90,8 @@
 //   - O7 Versions are applied in order and without holes, from version 1, or with FirstAny from the first one seen.
 //   - O8 An offset may be committed exactly when the effect, or the parked event, is durable.
 //   - O10 An event below the floor is not applied, if Sweep may have deleted the row that would show it as a duplicate.
-//     Backfills and snapshots give records a new time. So for an event without a time of its own, this holds
-//     only if the outbox's retention is set, and shorter than the time for which the sweep keeps rows.
+//     A snapshot gives records a new time, and so does a backfill of a table without a time column. For their events
+//     without a time of their own, this holds only if the outbox keeps rows for less time than the sweep does.
 //   - O11 Resuming keeps an aggregate's order and stops at the first failure.
 //
 // # Grants
@@ -98,7 +100,7 @@
 // walpost, and SELECT, INSERT and UPDATE on walpost.aggregate_versions. A consumer needs SELECT, INSERT, UPDATE
 // and DELETE on processed_events, consumer_positions, parked_events, consumer_floors, consumer_starts and
 // consumer_groups. Monitoring needs SELECT on the views consumer_health and consumer_failures.
-// Migrate does not revoke default privileges, such as those of Supabase's anon: see docs/managed-services.md.
+// New tables and views lose the default privileges of PUBLIC, and of Supabase's anon and authenticated: see docs/managed-services.md.
 //
 // # Round trips and poolers
 //

@@ -75,13 +75,14 @@ var mayImport = map[string][]string{
 	"internal/command/drill/judge": {},
 	"internal/command/comparecmd": {
 		"decoder", "internal/command", "internal/config", "internal/debezium", "internal/debezium/router", "internal/kafka/client", "internal/kafka/codec",
-		"internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rowchange",
+		"internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/tablecheck",
 		"internal/record/rows", "sink", "slot",
 		"internal/command/initcmd", "internal/config/template", "internal/record/mapping", "internal/source/setup",
 	},
 	"internal/command/configcmd": {"internal/command", "internal/command/initcmd", "internal/config"},
 	"internal/command/debeziumcmd": {
 		"internal/command", "internal/command/comparecmd", "internal/command/takeovercmd", "internal/config", "internal/debezium/connectorconfig",
+		"internal/debezium/start",
 	},
 	"internal/command/drillcmd": {
 		"internal/command", "internal/command/drill", "internal/command/replaycmd", "internal/config", "internal/config/connection", "internal/pg",
@@ -225,9 +226,9 @@ var mayImport = map[string][]string{
 	"internal/record/route": {
 		"decoder", "internal/config/template", "internal/kafka/codec", "internal/kafka/dedup", "internal/record/event", "sink",
 	},
-	"internal/record/rowchange": {"decoder", "internal/record/event", "internal/record/route", "sink", "slot"},
+	"internal/record/rowchange": {"decoder", "internal/kafka/codec", "internal/record/event", "internal/record/route", "internal/record/zone", "sink", "slot"},
 	"internal/record/rows": {
-		"checkpoint", "decoder", "internal/config", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping",
+		"checkpoint", "decoder", "internal/config", "internal/kafka/codec", "internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/mapping",
 		"internal/record/route", "internal/record/rowchange", "sink", "slot",
 	},
 	"internal/record/tables": {
@@ -263,7 +264,7 @@ var mayImport = map[string][]string{
 	"internal/relay/poll/marks":    {"checkpoint", "internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/position", "internal/relay/poll/scan", "slot"},
 	"internal/relay/poll/position": {},
 	"internal/relay/poll/scan":     {"internal/pg", "internal/relay/poll/cursor", "slot"},
-	"internal/relay/poll/window":   {"internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/position", "internal/relay/poll/scan", "slot"},
+	"internal/relay/poll/window":   {"checkpoint", "internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/position", "internal/relay/poll/scan", "slot"},
 	"internal/relay/quarantine": {
 		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg/stored", "internal/record/event",
 		"internal/record/route", "internal/record/rowchange", "internal/relay/continuity", "internal/relay/health", "sink", "slot",

@@ -2,8 +2,10 @@
 
 -- name: listOpenGroups
 -- listOpenGroups returns the topics and keys that have open events. With @hashed, a long key is replaced by its hash.
+-- A connector's logical message that Kafka has refused has neither table nor id, and blocks nothing.
 select distinct topic, case when state = 'topic' then null when @hashed::boolean and length(key) > 64 then sha256(key) else key end as key, state = 'topic' as all
-  from walpost.quarantine where slot = @slot and topic <> '' and state in ('refused', 'behind', 'topic') order by 1;
+  from walpost.quarantine where slot = @slot and topic <> '' and state in ('refused', 'behind', 'topic')
+   and not (state = 'refused' and source_table = '' and event_id = '' and not is_row and reason <> 'partition_unavailable') order by 1;
 
 -- name: listKnownPositions
 -- listKnownPositions returns the positions of all events from @from on. The LSN is binary, because parsing many would delay a start.
@@ -92,7 +94,8 @@ update walpost.quarantine q set topic = g.topic, key = g.key, value = g.value, v
                unnest(@key::bytea[]) as key, unnest(@value::bytea[]) as value, unnest(@headers::text[]) as headers) g
  where q.slot = @slot and q.state in ('refused', 'behind', 'topic') and q.id not in (select unnest(releasing) from walpost.checkpoint where slot = @slot)
    and convert_to(q.event_id, 'UTF8') = g.event_id
-   and (convert_to(encode(coalesce(q.value_sha256, sha256(q.value)), 'hex'), 'UTF8') = g.was or q.headers = g.headers::jsonb)
+   and (convert_to(encode(coalesce(q.value_sha256, sha256(q.value)), 'hex'), 'UTF8') = g.was
+        or jsonb_path_query_array(q.headers, @compared_headers::text::jsonpath) = jsonb_path_query_array(g.headers::jsonb, @compared_headers::text::jsonpath))
    and not exists (select from walpost.quarantine p where p.slot = @slot and p.state = 'published' and p.event_id = q.event_id)
 returning q.id;
 

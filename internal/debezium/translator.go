@@ -45,7 +45,7 @@ type Options struct {
 	// and [a-z]; any when it is empty.
 	Allow []string
 	// PublishedOlder is that of tables.Predecessor. Only a relay needs it.
-	PublishedOlder func(context.Context) (published, known bool, why string)
+	PublishedOlder func(context.Context, *pgx.Conn) (published, known bool, why string)
 	Log            *zap.Logger
 
 	newConverter converterFunc // replaces registry.New, unless it is nil
@@ -234,10 +234,7 @@ func (t *Translator) Message(c *decoder.Change, rec *sink.Record) (bool, error) 
 }
 
 // Unasked implements route.Unasked.
-func (t *Translator) Unasked() bool {
-	o := &t.opt.Spec.Router
-	return len(o.MessagePrefixes) == 0 || o.OtherPrefixes
-}
+func (t *Translator) Unasked() bool { return !t.opt.Spec.Router.SelectsMessages() }
 
 // leftOut says that topics.allow leaves out what is no event and need not be there. Delivery
 // goes on without.
@@ -300,6 +297,11 @@ var _ route.Identifier = (*Translator)(nil)
 
 // EventID reads the event's id from a record.
 func (t *Translator) EventID(rec *sink.Record) []byte { return t.router.EventID(rec) }
+
+var _ route.HeaderConverter = (*Translator)(nil)
+
+// ConvertHeader implements route.HeaderConverter.
+func (t *Translator) ConvertHeader(text []byte) []byte { return t.router.ConvertHeader(text) }
 
 // Fits says of a relation what its rows would meet.
 func (t *Translator) Fits(rel *decoder.Relation) error {

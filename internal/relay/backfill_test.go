@@ -49,6 +49,7 @@ func (n noRows) History() slot.History                     { return n.history }
 func (n noRows) Close(context.Context)                     {}
 func (n noRows) Refused(backfill.Selection) *problem.Error { return nil }
 
+func (n noRows) Beyond() string                            { return "" }
 func (n noRows) Emptied(backfill.Selection) *problem.Error { return nil }
 func (n noRows) Replaced(context.Context, string, []*slot.Definition) ([]slot.Table, error) {
 	return nil, nil
@@ -66,6 +67,8 @@ func (noRows) Anchor(context.Context, *slot.Definition, []string) (slot.Anchor, 
 func (noRows) Narrow(context.Context, *slot.Definition, slot.Narrowing) (slot.Narrowed, error) {
 	return slot.ByID, nil
 }
+
+func (noRows) TimeColumn(context.Context, *slot.Definition) (int, error) { return -1, nil }
 
 func (noRows) Survey(context.Context, *slot.Definition) (backfill.Survey, error) {
 	return backfill.Survey{Topics: map[string]bool{"t": true, "other": true}}, nil

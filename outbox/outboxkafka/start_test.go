@@ -96,6 +96,23 @@ func TestResetWithTheMarkIsUndone(t *testing.T) {
 	r.check(6)
 }
 
+// TestTakeoverFromTheSQLFunctions restores the database of a consumer that committed with confluent-kafka for Python.
+func TestTakeoverFromTheSQLFunctions(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	r.publish(r.some(1, 6)...)
+	m := r.consumeTo(6, Options{})
+	r.restore(3)
+	const open = "select count(*) from open_partition($1, $1, $2, 0, 3, null, 0) where mark = $3"
+	if r.scalar(open, m.opt.Group, m.opt.Topics[0], m.opt.commitMark()) != 1 {
+		t.Fatal("open_partition returns another mark")
+	}
+	r.setOffsetsWith(m.opt.commitMark()+"\x00", 6)
+	r.publish(r.some(7, 7)...)
+	r.consumeTo(7, Options{})
+	r.check(7)
+}
+
 func TestPostdatedRecordIsNoLossInAFreshDatabase(t *testing.T) {
 	t.Parallel()
 	r := setup(t, 1)
@@ -190,4 +207,33 @@ func TestRestoreWhileRunning(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestLateGroupIsAsked restarts the group before it chooses. The first event needs no choice, so the bookmark has moved by then.
+func TestLateGroupIsAsked(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	r.publish(event(0, "a", 1), event(0, "b", 1), event(0, "a", 2))
+	r.setOffsets(1)
+	for _, o := range []Options{{}, {Workers: 2}} {
+		m := r.start(o)
+		m.awaitLog("FirstVersion")
+		m.stop()
+		if offset := r.committed()[0]; offset != 2 || r.scalar("select count(*) from parked_events") != 0 {
+			t.Fatalf("the event was parked or skipped; the group's offset is %d", offset)
+		}
+	}
+	r.consumeTo(3, midHistory)
+	r.awaitEffects(2)
+}
+
+// TestOnlyALateGroupIsAsked delivers version 2 before version 1, after a restart above offset 0.
+func TestOnlyALateGroupIsAsked(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	r.publish(event(0, "a", 1))
+	r.consumeTo(1, Options{})
+	r.publish(event(0, "b", 2), event(0, "b", 1))
+	r.consumeTo(3, Options{})
+	r.check(3)
 }

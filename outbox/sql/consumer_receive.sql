@@ -52,25 +52,68 @@ begin
   return reached;
 end $$;
 
--- walpost_decide_versioned decides on an event with a version and a new id: apply, stale, parked, too_old or gap.
+-- walpost_check_start refuses an event that would wait for version 1, if the group began its partition above offset 0.
+create or replace function {schema}walpost_check_start(e {schema}parked_events) returns void language plpgsql as $$
+begin
+  perform from {schema}consumer_starts where (consumer, topic, partition) = (e.consumer, e.topic, e.kafka_partition) and began_late;
+  if found then
+    raise sqlstate 'WP002' using
+      message = format('record at %s/%s offset %s: its aggregate begins with version %s, and the group began this partition above offset 0, '
+                       'so version 1 may never arrive', e.topic, e.kafka_partition, e.kafka_offset, e.aggregate_version),
+      hint = 'Set from_beginning to false to begin each aggregate at the first version that arrives, '
+             'or to true to park its events until version 1 arrives.';
+  end if;
+end $$;
+
+-- walpost_follows_unversioned is true if the earliest parked event of e's aggregate has no version. It then locks that event,
+-- and so waits for an instance that is releasing the aggregate.
+create or replace function {schema}walpost_follows_unversioned(e {schema}parked_events) returns boolean language plpgsql as $$
+declare
+  unversioned boolean;
+begin
+  select aggregate_version is null into unversioned from {schema}parked_events
+   where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+     and resolved_at is null and reason <> 'too_old' order by seq limit 1;
+  if unversioned then
+    select aggregate_version is null into unversioned from {schema}parked_events
+     where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
+       and resolved_at is null and reason <> 'too_old' order by seq limit 1 for share;
+  end if;
+  return unversioned is true;
+end $$;
+
+-- walpost_decide_versioned decides on an event with a version and a new id: apply, stale, parked, too_old, held or gap.
+-- An aggregate's first version is held behind an event without one, which may be its version 0.
 create or replace function {schema}walpost_decide_versioned(e {schema}parked_events, parked_as text, replayed boolean, from_beginning boolean)
 returns text language plpgsql as $$
 declare
-  reached bigint := {schema}walpost_lock_position(e, null);
+  held    boolean := false;
+  reached bigint;
 begin
+  if e.aggregate_version = 1 then -- parked rows are locked before the position
+    held := {schema}walpost_follows_unversioned(e);
+  end if;
+  reached := {schema}walpost_lock_position(e, null);
   if parked_as <> 'gap' then
     return case when reached >= e.aggregate_version then 'stale' else 'parked' end;
   end if;
   if reached is null then
-    if from_beginning and e.aggregate_version > 1 then
+    if from_beginning is not false and e.aggregate_version > 1 then
+      if from_beginning is null then
+        perform {schema}walpost_check_start(e);
+      end if;
       reached := {schema}walpost_lock_position(e, 0);
     elsif {schema}walpost_is_too_old(e, replayed) then
       return 'too_old';
     else
+      if e.aggregate_version > 1 then
+        held := {schema}walpost_follows_unversioned(e);
+      end if;
       reached := {schema}walpost_lock_position(e, e.aggregate_version - 1);
     end if;
   end if;
-  return case when reached >= e.aggregate_version then 'stale' when reached = e.aggregate_version - 1 then 'apply' else 'gap' end;
+  return case when reached >= e.aggregate_version then 'stale' when reached < e.aggregate_version - 1 then 'gap'
+              when held and parked_as is null then 'held' else 'apply' end;
 end $$;
 
 -- walpost_decide_unversioned decides on an event without a version and with a new id: apply, parked, too_old or held.
@@ -99,7 +142,7 @@ declare
 begin
   select version into reached from {schema}consumer_positions
    where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
-  if coalesce(reached, case when from_beginning then 0 end) = e.aggregate_version - 1 then
+  if coalesce(reached, case when from_beginning is not false then 0 end) = e.aggregate_version - 1 then
     perform {schema}walpost_lock_position(e, 0);
     return case when parked_as is null then 'reused' else 'parked' end;
   end if;
@@ -162,7 +205,7 @@ end $$;
 create or replace function {schema}walpost_keep_stale(e {schema}parked_events, header_names text[], header_values bytea[])
 returns void language plpgsql as $$
 declare
-  by_id {schema}parked_events := e;
+  by_id {schema}parked_events := {schema}walpost_dated(e, header_names, header_values);
 begin
   by_id.aggregate_version := null; -- selects the floor of the ids
   if {schema}walpost_is_too_old(by_id, header_names @> '{walpost-replay}')
@@ -192,7 +235,7 @@ begin
     return;
   end if;
   e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
-  decision := {schema}walpost_decide(e, header_names, from_beginning);
+  decision := {schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning);
   if decision.verdict = 'apply' and e.aggregate_version is not null then
     update {schema}consumer_positions p set version = e.aggregate_version, updated_at = now()
      where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
@@ -246,7 +289,8 @@ begin
     e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
   end if;
   if e.event_id = event_id then
-    if ({schema}walpost_decide(e, header_names, from_beginning)).verdict in ('apply', 'gap', 'held') then
+    if ({schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning)).verdict
+       in ('apply', 'gap', 'held') then
       delete from {schema}processed_events p where p.consumer = consumer and p.event_id = event_id;
       e.reason := 'failed';
       perform {schema}walpost_park(e, header_names, header_values);

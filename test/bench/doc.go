@@ -76,7 +76,8 @@
 // walpost and of its PostgreSQL backends, but not Kafka's, so other work on the machine changes its figures little. A job is
 // stopped after 60 s of that time. -only selects the sizes that vary, and -jobs the jobs; those that others build on always run.
 //
-// -application and -workers measure the library, without a relay or TLS.
+// -application and -workers measure the library, without a relay or TLS. -packages does so for the Python and Spring
+// packages, as docs/benchmarks.md describes. The programs that run their handlers alone are in testdata.
 //
 // # Optimizations that do not help
 //

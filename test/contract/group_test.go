@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/must"
 )
 
 // evict takes the members out of the group whose processes are dead. The broker
@@ -47,19 +48,34 @@ func (a *arena) describe() (state string, members []string) {
 	return response.Groups[0].State, members
 }
 
-// forget deletes the group, and with it its offsets.
-func (a *arena) forget() {
+// rewind resets the group's offsets to 0, as an operator does.
+func (a *arena) rewind() {
+	a.t.Helper()
+	a.commitOffset(0, "", partitions)
+	if a.committed() != 0 {
+		a.t.Fatal("the group's offsets are not reset")
+	}
+}
+
+// commitOffset commits an offset for the first count partitions, while the group has no consumer.
+func (a *arena) commitOffset(offset int64, metadata string, count int32) {
 	a.t.Helper()
 	a.evict()
-	request := kmsg.NewPtrDeleteGroupsRequest()
-	request.Groups = []string{a.name}
+	reset := kmsg.NewOffsetCommitRequestTopic()
+	reset.Topic = a.topic
+	for p := range count {
+		partition := kmsg.NewOffsetCommitRequestTopicPartition()
+		partition.Partition = p
+		partition.Offset = offset
+		partition.Metadata = &metadata
+		reset.Partitions = append(reset.Partitions, partition)
+	}
+	request := kmsg.NewPtrOffsetCommitRequest()
+	request.Group = a.name
+	request.Topics = append(request.Topics, reset)
 	response, err := request.RequestWith(a.t.Context(), a.kafka)
-	if err != nil || len(response.Groups) != 1 {
-		a.t.Fatalf("delete the group: %v", err)
-	}
-	if err := kerr.ErrorForCode(response.Groups[0].ErrorCode); err != nil {
-		a.t.Fatalf("delete the group: %v", err)
-	}
+	must.OK(a.t, err)
+	must.OK(a.t, kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode))
 }
 
 // committed is of how many records the group has committed the offset. Offsets

@@ -214,10 +214,14 @@ func (*snapshot) Survey(context.Context, *slot.Definition) (backfill.Survey, err
 	return backfill.Survey{}, nil
 }
 
+// TimeColumn finds none, because the simulator has no consumer that sweeps.
+func (*snapshot) TimeColumn(context.Context, *slot.Definition) (int, error) { return -1, nil }
+
 // There is one table, without partitions, and its rows keep their payloads.
 
 func (*snapshot) Above(context.Context, string) (string, error) { return "", nil }
 func (*snapshot) Refused(backfill.Selection) *problem.Error     { return nil }
+func (*snapshot) Beyond() string                                { return "" }
 func (*snapshot) Emptied(backfill.Selection) *problem.Error     { return nil }
 func (*snapshot) Unread(context.Context) ([]slot.Table, error)  { return nil, nil }
 func (*snapshot) Written(context.Context, string, string, bool) (written, known bool, err error) {
