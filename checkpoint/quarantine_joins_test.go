@@ -170,3 +170,23 @@ func TestNoStatementIsQuadratic(t *testing.T) {
 		ok(checkpoint.Discard(ctx, operator, "orders", checkpoint.Selection{}, "a test"))
 	})
 }
+
+// TestReleaseReadsOnlyItsEvents: one release of a large retry does not read the whole quarantine, although that has no statistics.
+func TestReleaseReadsOnlyItsEvents(t *testing.T) {
+	tier.Long(t, tier.Core)
+	t.Parallel()
+	const events = 30_000
+	q := newQuarantine(t)
+	testkit.Exec(t, q.dsn, `alter table walpost.quarantine set (autovacuum_enabled = off)`, fmt.Sprintf(`
+		insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time, retry_at)
+		select 'orders', 'refused', '0/10', n, gen_random_uuid(), '', repeat('x', 600), n::text, 'outbox', 't', -1, n::text::bytea, 'v', false, '[]', now(), 'epoch'
+		  from generate_series(1, %d) n`, events))
+	q.Store = checkpoint.NewStore(explained(t, q.dsn, events/2), "orders", "walpost/test")
+	defer q.Close(t.Context())
+	claim(t, q.Store, "second")
+	due, err := q.Due(t.Context())
+	must.OK(t, err)
+	list, _ := q.releaseAll(500, due[:200]...)
+	q.same("released", 200, len(list))
+	must.OK(t, q.Published(t.Context(), idsOf(list), "published"))
+}

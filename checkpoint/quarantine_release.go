@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/pg"
 )
 
 // ReleaseBytes bounds the memory of the events of one release. A larger event is released alone.
@@ -37,7 +39,15 @@ const DueAtOnce = 1000
 // Due returns up to DueAtOnce groups that have an event due for a retry, those of operators first.
 func (s *Store) Due(ctx context.Context) (groups []Group, err error) {
 	return fetch(ctx, s, "find quarantined events that are due for a retry", func(ctx context.Context, conn *pgx.Conn) ([]Group, error) {
-		return all[Group](ctx, conn, s.bind("listDueGroups", args{"limit": DueAtOnce}))
+		due := []Group{}
+		var b pg.Batch
+		b.Add(bind("preferIndexOrder", nil).sql(), nil, []any{nil, nil}, nil)
+		queue(&b, s.bind("listDueGroups", args{"limit": DueAtOnce}), func(g *Group) error {
+			due = append(due, *g)
+			return nil
+		})
+		err := b.Run(ctx, conn)
+		return due, err
 	})
 }
 

@@ -114,10 +114,11 @@ select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, eve
 
 -- name: readOpenEvents
 -- readOpenEvents returns the open events among @ids, without the values that are longer than @longest.
+-- The "|| ''" keeps the server to the primary key. Without statistics, it would also read the slot's entries in another index.
 select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, is_row, headers,
        record_time, committed_at, noted_at, attempts, retry_at, coalesce(length(value), value_bytes, 0) as bytes, value_sha256,
        case when length(value) <= @longest::integer then value end as value
-  from walpost.quarantine where slot = @slot and id = any (@ids) and state in ('refused', 'behind', 'topic') order by id;
+  from walpost.quarantine where slot || '' = @slot and id = any (@ids) and state in ('refused', 'behind', 'topic') order by id;
 
 -- name: readAlteredEvent
 -- readAlteredEvent returns a resolved event whose payload may differ from its row's: a published replacement, a discarded one, or a

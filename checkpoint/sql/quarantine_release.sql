@@ -79,8 +79,9 @@ select exists (select from held);
 
 -- name: anyUnmarked
 -- anyUnmarked reports whether one of @ids is open and not marked, which means that the database has lost the mark.
+-- The "|| ''" keeps the server to the primary key, as in readOpenEvents.
 select exists (select from walpost.quarantine q, walpost.checkpoint c
-                where c.slot = @slot and c.epoch = @epoch and q.slot = c.slot and q.id = any (@ids) and q.id <> all (c.releasing)
+                where c.slot = @slot and c.epoch = @epoch and q.slot || '' = @slot and q.id = any (@ids) and q.id <> all (c.releasing)
                   and q.state in ('refused', 'behind', 'topic'));
 
 -- name: markPublished

@@ -34,6 +34,11 @@ set {{if transaction}}local{{else}}session{{end}} enable_nestloop = off;
 -- enableNestedLoops undoes disableNestedLoops.
 set {{if transaction}}local{{else}}session{{end}} enable_nestloop to default;
 
+-- name: preferIndexOrder
+-- preferIndexOrder precedes a statement that needs only the start of an index. If the statistics promise few rows, the server
+-- would otherwise read and sort all of them.
+select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true);
+
 -- name: allowLongRead
 -- allowLongRead lifts the limits that a large result would exceed. statement_timeout includes the time to send it, and the
 -- transaction is idle while the network's buffers drain.
