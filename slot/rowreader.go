@@ -133,8 +133,28 @@ func (r *rowReader) readAll(ctx context.Context, from string, each func([][]byte
 	}
 }
 
+// partitionsAtOnce limits the partitions of one query. The server checks the bounds of all of them in each, and looks there for every row.
+const partitionsAtOnce = 64
+
 // read calls each for the rows that still exist, in the order of refs.
 func (r *rowReader) read(ctx context.Context, refs []ref, each func([][]byte, *Long) error) error {
+	partitions := make(map[string]bool)
+	first := 0
+	for i, at := range refs {
+		if !partitions[at.table] && len(partitions) == partitionsAtOnce {
+			if err := r.readTogether(ctx, refs[first:i], each); err != nil {
+				return err
+			}
+			clear(partitions)
+			first = i
+		}
+		partitions[at.table] = true
+	}
+	return r.readTogether(ctx, refs[first:], each)
+}
+
+// readTogether is read with one query, unless a row is unprintable.
+func (r *rowReader) readTogether(ctx context.Context, refs []ref, each func([][]byte, *Long) error) error {
 	for len(refs) > 0 {
 		rest, err := r.readPrintable(ctx, refs, each)
 		if err != nil || len(rest) == 0 {

@@ -1,6 +1,8 @@
 package slot
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -45,5 +47,29 @@ func TestRowsAreReadInTheirPartitions(t *testing.T) {
 				t.Errorf("read %d rows of both partitions, want 1200", n)
 			}
 		})
+	}
+}
+
+// TestRowsOfManyPartitions: the rows keep their order, and the server does not look for each of them in all partitions.
+func TestRowsOfManyPartitions(t *testing.T) {
+	t.Parallel()
+	const partitions = 2*partitionsAtOnce + 1
+	conn := connect(t, testkit.Postgres(t, 0).NewDB(t))
+	exec(t, conn, "create table box (n int) partition by list (n)")
+	var want, got []string
+	for n := range partitions {
+		exec(t, conn, fmt.Sprintf("create table box_%[1]d partition of box for values in (%[1]d); insert into box values (%[1]d)", n))
+		want = append(want, fmt.Sprint(n))
+	}
+	exec(t, conn, "begin")
+	const visitsSQL = "select pg_stat_get_xact_blocks_fetched('box_0'::regclass)"
+	before := value[int](t, conn, visitsSQL)
+	def := &Definition{Table: Table{"public", "box"}, Partitioned: true}
+	must.OK(t, EachRow(t.Context(), conn, def, []string{"n"}, " order by n", func(row [][]byte, _ *Long) error {
+		got = append(got, string(row[0]))
+		return nil
+	}))
+	if visits := value[int](t, conn, visitsSQL) - before; !slices.Equal(got, want) || visits >= partitions {
+		t.Errorf("%d visits to the first partition, and the rows %v", visits, got)
 	}
 }
