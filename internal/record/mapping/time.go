@@ -38,7 +38,8 @@ func RetentionTime(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def 
 
 // UnknownZone returns the column that dates a table's rows and needs retention.time_zone, or nil.
 func UnknownZone(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) (*zone.Unknown, error) {
-	if cfg.Retention.TimeZone != "" {
+	lacksZone := func(c slot.Column) bool { return def.LacksZone(pg.QuoteIdent(c.Name)) }
+	if cfg.Retention.TimeZone != "" || !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), lacksZone) {
 		return nil, nil
 	}
 	written, _, err := RetentionTime(ctx, conn, cfg, def)

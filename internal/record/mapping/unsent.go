@@ -10,46 +10,57 @@ import (
 	"github.com/walpost/walpost/slot"
 )
 
-// partialIndexesSQL lists the partial unique indexes of a table and its partitions, with the columns of their
+// partialIndexesSQL lists the partial unique indexes of some tables and their partitions, with the columns of their
 // predicates. It locks no table.
 const partialIndexesSQL = `
-with recursive tree (relid) as (select $1::bigint::oid union all select inhrelid from tree join pg_inherits on inhparent = relid)
-select format('%s.%I', c.relnamespace::regnamespace, c.relname), indpred::text like '{NULLTEST %:nulltesttype 1 %',
+with recursive tree (place, relid) as (
+  select place - 1, relid from unnest($1::oid[]) with ordinality given (relid, place)
+  union all select place, inhrelid from tree join pg_inherits on inhparent = relid)
+select place, format('%s.%I', c.relnamespace::regnamespace, c.relname), indpred::text like '{NULLTEST %:nulltesttype 1 %',
        array(select attname::text from pg_attribute where attrelid = indrelid and indpred::text like '%:varattno ' || attnum || ' %')
   from tree join pg_index on indrelid = relid join pg_class c on c.oid = indexrelid
  where indisunique and indpred is not null and not c.relispartition
- order by 1`
+ order by 1, 2`
 
 // UnsentIndex is a unique index whose predicate uses a column with a relay's state. It admits one unsent row for each
 // key, and depends on the relay to free the key.
 type UnsentIndex struct {
+	Table  slot.Table
 	Name   string // quoted, with its schema
 	Column string
 }
 
-// UnsentIndexes returns those of a table. marks is the column in which a polling relay marks rows, and so frees their keys.
-func UnsentIndexes(ctx context.Context, conn *pgx.Conn, def *slot.Definition, marks string) (list []UnsentIndex, err error) {
+// UnsentIndexes returns those of some tables. marks is the column in which a polling relay marks rows, and so frees their keys.
+func UnsentIndexes(ctx context.Context, conn *pgx.Conn, defs []*slot.Definition, marks string) (list []UnsentIndex, err error) {
 	type partialIndex struct {
+		Place     int // of its table in defs
 		Name      string
 		IsNotNull bool // the predicate is one IS NOT NULL, which a row without a state does not meet
 		Columns   []string
 	}
-	rows, _ := conn.Query(ctx, partialIndexesSQL, int64(def.OID)) // CollectRows returns the error
+	var oids []uint32
+	for _, def := range defs {
+		oids = append(oids, def.OID)
+	}
+	rows, _ := conn.Query(ctx, partialIndexesSQL, oids) // CollectRows returns the error
 	indexes, err := pgx.CollectRows(rows, pgx.RowToStructByPos[partialIndex])
 	if err != nil {
 		return nil, pg.Describe(err)
 	}
-	indexes = slices.DeleteFunc(indexes, func(index partialIndex) bool { return index.IsNotNull || slices.Contains(index.Columns, marks) })
-	if len(indexes) == 0 {
-		return nil, nil
-	}
-	columns, err := constraints(ctx, conn, def)
 	for _, index := range indexes {
+		if index.IsNotNull || slices.Contains(index.Columns, marks) {
+			continue
+		}
+		def := defs[index.Place]
+		columns, err := constraints(ctx, conn, def)
+		if err != nil {
+			return list, err
+		}
 		if at := slices.IndexFunc(columns, func(c Column) bool { return slices.Contains(index.Columns, c.Name) && c.holdsDeliveryState() }); at >= 0 {
-			list = append(list, UnsentIndex{Name: index.Name, Column: columns[at].Name})
+			list = append(list, UnsentIndex{Table: def.Table, Name: index.Name, Column: columns[at].Name})
 		}
 	}
-	return list, err
+	return list, nil
 }
 
 // holdsDeliveryState is holdsState without the status of an aggregate, such as order_status.

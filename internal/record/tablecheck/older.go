@@ -20,7 +20,7 @@ import (
 
 // olderRowsWarnings reports what the relay's first start would do with rows that an earlier relay has published or cancelled.
 func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) []*slot.Error {
-	if rows.PlanOf(cfg, def) == nil || !olderRowsAreOpen(ctx, conn, cfg, def) {
+	if rows.PlanOf(cfg, def) == nil {
 		return nil
 	}
 	condition, err := mapping.SnapshotCondition(ctx, conn, cfg, def)

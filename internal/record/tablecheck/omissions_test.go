@@ -3,6 +3,7 @@ package tablecheck
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/internal/config"
@@ -50,6 +51,10 @@ func TestUnsentIndexes(t *testing.T) {
 	first := []slot.Table{{Schema: "public", Name: "t0"}}
 	if err, warnings := CheckUnsentIndexes(t.Context(), conn, cfg, first), UnsentIndexWarnings(t.Context(), conn, cfg, first); err != nil || len(warnings) != 1 {
 		t.Errorf("with a slot: %v, and the warnings %v", err, warnings)
+	}
+	several := []slot.Table{{Schema: "public", Name: "t6"}, {Schema: "public", Name: "missing"}, {Schema: "public", Name: "t1"}}
+	if warnings := UnsentIndexWarnings(t.Context(), conn, cfg, several); len(warnings) != 1 || !strings.Contains(warnings[0].Text, "table public.t1 ") {
+		t.Errorf("of several tables: %v", warnings)
 	}
 }
 

@@ -20,14 +20,15 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 	}
 	warned := make(map[string]bool)
 	hasOldRelay := false
-	for _, table := range tables {
+	defs := readableTables(ctx, conn, tables)
+	hasOpenRows := len(defs) > 0 && olderRowsAreOpen(ctx, conn, cfg, defs[0]) // several tables share a slot, and a cursor has only one
+	for _, def := range defs {
 		first := len(list)
-		t, _ := cfg.Postgres.Table(table.Schema, table.Name)
-		def, err := slot.FindTable(ctx, conn, table)
-		if err != nil || def == nil {
-			continue
+		t, _ := cfg.Postgres.Table(def.Schema, def.Name)
+		var older []*slot.Error
+		if hasOpenRows {
+			older = olderRowsWarnings(ctx, conn, cfg, def)
 		}
-		older := olderRowsWarnings(ctx, conn, cfg, def)
 		hasOldRelay = hasOldRelay || len(older) > 0
 		list = slices.Concat(list, MappingWarnings(ctx, conn, cfg, def), older, deletionWarnings(ctx, conn, cfg, def))
 		list = append(list[:first], OncePerEntry(warned, t, list[first:])...)

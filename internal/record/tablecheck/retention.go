@@ -28,11 +28,7 @@ func RetentionWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 	if cfg.Retention.Published == 0 && cfg.Retention.TimeZone != "" {
 		return list
 	}
-	for _, t := range tables {
-		def, err := slot.FindTable(ctx, conn, t)
-		if err != nil || def == nil {
-			continue
-		}
+	for _, def := range readableTables(ctx, conn, tables) {
 		if unknown, _ := mapping.UnknownZone(ctx, conn, cfg, def); unknown != nil {
 			list = append(list, &slot.Error{
 				Kind: slot.ErrTable, Fix: unknown.Remedy(),
@@ -46,7 +42,7 @@ func RetentionWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 		_, noTime, _ := mapping.RetentionTime(ctx, conn, cfg, def)
 		for _, refused := range []*pg.Error{noCondition, noTime} {
 			if refused != nil {
-				list = append(list, &slot.Error{Kind: slot.ErrTable, Text: "no row of " + t.String() + " can be deleted: " + refused.Text, Fix: refused.Remedy()})
+				list = append(list, &slot.Error{Kind: slot.ErrTable, Text: "no row of " + def.Table.String() + " can be deleted: " + refused.Text, Fix: refused.Remedy()})
 			}
 		}
 	}

@@ -16,19 +16,13 @@ import (
 // UnsentIndexWarnings reports the unique indexes that admit one unsent row for each key. It skips a table whose catalog
 // cannot be read, which other checks report.
 func UnsentIndexWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (list []*slot.Error) {
-	defs, _ := slot.FindTables(ctx, conn, tables)
-	for _, t := range tables {
-		if defs[t] == nil {
-			continue
-		}
-		indexes, _ := mapping.UnsentIndexes(ctx, conn, defs[t], cfg.Postgres.MarkColumn)
-		for _, index := range indexes {
-			list = append(list, tableProblem(
-				fmt.Sprintf("the unique index %s of table %s depends on column %s, which walpost does not update: "+
-					"after one event of a key, the application's inserts would be skipped or fail", index.Name, t, pg.QuoteIfNeeded(index.Column)),
-				fmt.Sprintf("remove ON CONFLICT from the application's insert, and then run drop index %s; or let walpost mark the rows, with --source poll "+
-					`and a timestamp in the index's predicate as --mark-column: see "A table that may not be altered" in docs/polling.md`, index.Name)))
-		}
+	indexes, _ := mapping.UnsentIndexes(ctx, conn, readableTables(ctx, conn, tables), cfg.Postgres.MarkColumn)
+	for _, index := range indexes {
+		list = append(list, tableProblem(
+			fmt.Sprintf("the unique index %s of table %s depends on column %s, which walpost does not update: "+
+				"after one event of a key, the application's inserts would be skipped or fail", index.Name, index.Table, pg.QuoteIfNeeded(index.Column)),
+			fmt.Sprintf("remove ON CONFLICT from the application's insert, and then run drop index %s; or let walpost mark the rows, with --source poll "+
+				`and a timestamp in the index's predicate as --mark-column: see "A table that may not be altered" in docs/polling.md`, index.Name)))
 	}
 	return list
 }

@@ -26,6 +26,17 @@ const (
 	copiesAreSent = "walpost cannot recognize its events in Kafka by their content, so a backfill, a takeover or a kill can repeat them"
 )
 
+// readableTables returns the definitions of the tables that exist and pass pg.MayRead, in the given order. Other checks report the rest.
+func readableTables(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (list []*slot.Definition) {
+	defs, _ := slot.DescribeTables(ctx, conn, tables)
+	for _, t := range tables {
+		if defs[t] != nil && pg.MayRead(ctx, conn, pg.QuoteQualified(t.Schema, t.Name)) == nil {
+			list = append(list, defs[t])
+		}
+	}
+	return list
+}
+
 // uniquenessOf returns what a table's indexes say about a column.
 func uniquenessOf(ctx context.Context, conn *pgx.Conn, def *slot.Definition, column string) (pg.Uniqueness, error) {
 	list, err := pg.FindUniqueness(ctx, conn, []uint32{def.OID}, []string{column})
@@ -132,11 +143,7 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 
 // KeyWarnings returns a warning for each table in which a connector's key column is unique.
 func KeyWarnings(ctx context.Context, conn *pgx.Conn, tables []slot.Table, key string) (list []*slot.Error) {
-	for _, table := range tables {
-		def, err := slot.FindTable(ctx, conn, table)
-		if err != nil || def == nil {
-			continue
-		}
+	for _, def := range readableTables(ctx, conn, tables) {
 		if unique := mapping.UniqueKey(ctx, conn, def, key); unique != nil {
 			list = append(list, unique)
 		}
