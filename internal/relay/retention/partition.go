@@ -3,6 +3,7 @@ package retention
 import (
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"time"
 
@@ -35,6 +36,7 @@ func (l *leaf) quoted() string { return pg.QuoteQualified(l.Schema, l.Name) }
 
 // The end of a partition's range is told where it is a time. A partition of another kind is
 // never over. The size is required: the quotes keep pg.Inquire from replacing it with null.
+// PARTITIONED is replaced by a constant, because a parameter would make the server plan the statement for each table.
 var leavesSQL = `
 select n.nspname, c.relname, "pg_relation_size"(c.oid) / current_setting('block_size')::int,
        p.relid <> $1::bigint::oid and coalesce(case when pg_get_expr(c.relpartbound, c.oid) ~ 'TO \(''\d{4}-\d\d-\d\d[ 0-9:.+-]*''\)$'
@@ -42,8 +44,8 @@ select n.nspname, c.relname, "pg_relation_size"(c.oid) / current_setting('block_
        pg_has_role(c.relowner, 'usage') and named, c.oid || '/' || c.relfilenode, coalesce(pg_stat_get_tuples_inserted(c.oid), 0),
        coalesce(pg_stat_get_tuples_deleted(c.oid), 0),
        coalesce((select inhparent::regclass::text from pg_inherits where inhrelid = c.oid and c.relispartition), ''), c.oid,
-       case when named or not $3 then '' else format('t.tableoid = %L::oid and (%s)', c.oid, ` + pg.PartitionBounds("c.oid") + `) end
-  from (select $1::bigint::oid::regclass as relid where not $3 union all select relid from pg_partition_tree($1::bigint::oid::regclass) where isleaf and $3) p
+       case when named or not PARTITIONED then '' else format('t.tableoid = %L::oid and (%s)', c.oid, ` + pg.PartitionBounds("c.oid") + `) end
+  from (select $1::bigint::oid::regclass as relid where not PARTITIONED union all select relid from pg_partition_tree($1::bigint::oid::regclass) where isleaf and PARTITIONED) p
   join pg_class c on c.oid = p.relid join pg_namespace n on n.oid = c.relnamespace,
        lateral (select has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select') and has_table_privilege(c.oid, 'delete') as named) granted
  order by 1, 2`
@@ -53,8 +55,9 @@ func (s *Sweeper) leaves(ctx context.Context, t *Table) (leaves []leaf, err erro
 	if t.UnknownZone != nil || t.Def.TimeZone != "" && t.Def.TimeZone != "UTC" { // the bounds may be in local time too
 		over = over.Add(-zone.MaxBehind)
 	}
-	_, err = pg.Inquire(ctx, s.Conn, leavesSQL, func(sql string) (err error) {
-		rows, _ := s.Conn.Query(ctx, sql, int64(t.Def.OID), over, t.Def.Partitioned)
+	query := strings.ReplaceAll(leavesSQL, "PARTITIONED", strconv.FormatBool(t.Def.Partitioned))
+	_, err = pg.Inquire(ctx, s.Conn, query, func(sql string) (err error) {
+		rows, _ := s.Conn.Query(ctx, sql, int64(t.Def.OID), over)
 		leaves, err = pgx.CollectRows(rows, pgx.RowToStructByPos[leaf])
 		return err
 	})
