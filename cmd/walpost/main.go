@@ -27,7 +27,7 @@ func main() {
 
 // runsUntilStopped reports whether a command can wait for events or redraw the screen indefinitely, so that its silence is no delay.
 func runsUntilStopped(path string) bool {
-	return slices.Contains([]string{"walpost run", "walpost peek", "walpost status"}, path)
+	return slices.Contains([]string{"walpost run", "walpost guard", "walpost peek", "walpost status"}, path)
 }
 
 // run is the whole program; it returns the exit code.

@@ -103,7 +103,8 @@ func deleteRows(ctx context.Context, s *command.Session, f Options, erase *comma
 		if erase != nil {
 			sweeper.Ahead = 0
 		}
-		sweeper.Show = func(table string, done, of int64) { p.Show("blocks of "+table, done, of) }
+		labels := progressLabels(tables)
+		sweeper.Show = func(table string, done, of int64) { p.Show(labels[table], done, of) }
 		results, err := sweeper.Sweep(ctx, tables)
 		if errors.Is(err, retention.ErrBusy) {
 			return nil, &problem.Error{Code: cli.Failure, Err: err,
@@ -145,6 +146,19 @@ func deleteRows(ctx context.Context, s *command.Session, f Options, erase *comma
 		return err
 	}
 	return findings(done)
+}
+
+// progressLabels returns the text of each table's progress line, which has the table's position if there are several.
+func progressLabels(tables []retention.Table) map[string]string {
+	labels := make(map[string]string)
+	for i, t := range tables {
+		name := t.Def.String()
+		labels[name] = "blocks of " + name
+		if len(tables) > 1 {
+			labels[name] += fmt.Sprintf(" (table %d of %d)", i+1, len(tables))
+		}
+	}
+	return labels
 }
 
 // noteRowTimes prints each expression that dates rows once, and warns of unknown time zones.

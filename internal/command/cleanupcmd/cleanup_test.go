@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/relay/retention"
+	"github.com/walpost/walpost/slot"
 )
 
 func TestPlanSaysWhyRowsAreKept(t *testing.T) {
@@ -59,5 +60,13 @@ func TestHoldOptions(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%+v: %q is not in: %s", f, want, &out)
 		}
+	}
+}
+
+func TestProgressCountsTables(t *testing.T) {
+	t.Parallel()
+	tables := []retention.Table{{Def: &slot.Definition{Table: slot.Table{Schema: "a", Name: "t"}}}, {Def: &slot.Definition{Table: slot.Table{Schema: "b", Name: "t"}}}}
+	if several, one := progressLabels(tables)["b.t"], progressLabels(tables[:1])["a.t"]; !strings.Contains(several, "2 of 2") || one != "blocks of a.t" {
+		t.Errorf("got %q and %q", several, one)
 	}
 }

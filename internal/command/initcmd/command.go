@@ -3,6 +3,7 @@ package initcmd
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -198,12 +199,18 @@ func confirmWarning(a *command.App, warning *slot.Error) error {
 	if a.JSON() || !cli.IsTerminal(a.Stdin) || !cli.IsTerminal(a.Stderr) {
 		return nil
 	}
-	_, _ = fmt.Fprint(a.Stderr, "Continue? [y/N] ")
-	answer, _ := bufio.NewReader(a.Stdin).ReadString('\n') // no answer means no
-	if slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer))) {
+	if askToContinue(a.Stdin, a.Stderr) {
 		return nil
 	}
 	return &problem.Error{Code: cli.Decision, Text: "init was cancelled, and has created nothing", HintText: "follow the hint above, and run it again"}
+}
+
+// askToContinue prompts on a terminal, and reports whether the answer is yes.
+func askToContinue(in io.Reader, out io.Writer) bool {
+	_, _ = fmt.Fprint(out, "Continue? [y/N] ")
+	answer, _ := bufio.NewReader(in).ReadString('\n') // no answer means no
+	_, _ = fmt.Fprintln(out)                          // cli.BusyLine does not see the terminal's echo, and waits for the end of the line
+	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))
 }
 
 // printScript prints a script, and optionally that of a consumer after it.
