@@ -40,8 +40,7 @@ class Attempt:
                 for outcome, event in outcomes:
                     if outcome == "apply":
                         self.event_id = event.id
-                        if self._handlers.call(database, event):
-                            self._sql.probe()
+                        self._handlers.call(self._sql, event)
             except Exception:
                 self._lost = database.is_lost()  # after the rollback, the framework may have another connection
                 raise
