@@ -21,6 +21,7 @@ def pytest_configure() -> None:
             "default": database,
             "other": {**database, "OPTIONS": {**options, "options": "-c search_path=other"}},
             "manual": {**database, "AUTOCOMMIT": False},
+            "sqlite": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"},
         },
         INSTALLED_APPS=["walpost.django.outbox", "walpost.django.consumer"],
         WALPOST_KAFKA={"bootstrap.servers": os.environ["KAFKA_BROKERS"]},

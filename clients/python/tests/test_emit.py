@@ -118,7 +118,7 @@ def test_sqlalchemy_refuses_autocommit(db: psycopg.Connection, driver: str) -> N
 
 
 def test_django_needs_the_transaction_on_the_outboxs_database(db: psycopg.Connection) -> None:
-    with pytest.raises(NoTransactionError), transaction.atomic():
+    with pytest.raises(NoTransactionError, match="using='other'"), transaction.atomic():
         walpost.django.emit(*PLACED, using="other")
     with pytest.raises(NoTransactionError), transaction.atomic():
         transaction.on_commit(lambda: walpost.django.emit(*PLACED))

@@ -10,7 +10,7 @@ from typing import Any
 import psycopg
 import pytest
 import sqlalchemy
-from django.db import connections, transaction
+from django.db import close_old_connections, connections, transaction
 from frameworks import URL, Framework, column, url_for
 from sqlalchemy.ext.asyncio import create_async_engine
 from sqlalchemy.orm import Session
@@ -140,6 +140,25 @@ def test_a_failure_is_parked_and_an_outage_is_not(framework: Framework, db: psyc
     assert column(db, "select id from effect") == ["good"]
 
 
+@pytest.mark.parametrize("statement", ["commit", "rollback"])
+def test_a_handler_cannot_end_the_transaction(framework: Framework, db: psycopg.Connection, statement: str) -> None:
+    billing = framework.consumer(**BILLING)
+
+    @billing.on("Placed")
+    def end(event: Event, *handle: Any) -> None:
+        assert event.version != 3
+        framework.execute(f"insert into effect values ('{event.version}')", *handle)
+        if event.version == 2:
+            framework.execute(statement, *handle)
+
+    with open_inbox(billing) as inbox:
+        for version in 3, 2, 1:  # the last one releases the others into its transaction
+            receive(inbox, "1", aggregate_version=version)
+    assert column(db, "select id from effect") == ["1"]
+    assert column(db, "select count(*) from processed_events") == [1]
+    assert column(db, "select aggregate_version from parked_events where reason = 'failed'") == [2]
+
+
 def test_a_retry_that_loses_its_connection_backs_off(framework: Framework, db: psycopg.Connection) -> None:
     billing = framework.consumer(**BILLING)
     statements = ["select 1 / 0", LOSE_CONNECTION]
@@ -204,3 +223,23 @@ def test_django_reconnects_to_a_handlers_other_database(db: psycopg.Connection) 
             receive(inbox, LOSE_CONNECTION)
         receive(inbox, "select 1")
     assert column(db, "select consumer from processed_events") == ["billing"]
+
+
+def test_a_django_handler_that_closes_its_connection_is_no_outage(db: psycopg.Connection) -> None:
+    billing = walpost.django.Consumer(**BILLING)
+    billing.on("Placed")(lambda event: close_old_connections())
+    with open_inbox(billing) as inbox:
+        receive(inbox, "1")
+    assert column(db, FAILED) == ["1"]
+
+
+def test_djangos_tester_delivers_to_the_consumers_database(db: psycopg.Connection) -> None:
+    db.execute("create schema other")
+    walpost.django.OutboxTester(using="other").create_tables()
+    billing = walpost.django.Consumer(using="other", **BILLING)
+    billing.on("Placed")(print)
+    tester = walpost.django.OutboxTester()
+    tester.deliver(billing, Event.of("order", 1, "Placed", {}))
+    assert column(db, "select consumer from other.processed_events") == ["billing"]
+    tester.reset_consumer(billing)
+    assert column(db, "select consumer from other.processed_events") == []

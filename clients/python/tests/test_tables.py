@@ -8,6 +8,7 @@ import sqlalchemy
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
 from django.core.management import call_command
+from django.db import connections
 from django.test import override_settings
 from frameworks import Framework, column, url_for
 
@@ -35,6 +36,22 @@ def test_django_migrations_obey_routers(empty: psycopg.Connection) -> None:
         for alias in "default", "other":
             call_command("migrate", database=alias, verbosity=0)
     assert column(empty, TABLES) == ["other.processed_events", "public.outbox_events"]
+
+
+def test_the_hint_creates_tables_that_a_router_had_refused(empty: psycopg.Connection) -> None:
+    with override_settings(DATABASE_ROUTERS=[Router()]):
+        call_command("migrate", verbosity=0)
+    billing = walpost.django.Consumer(group="billing", topics=["orders"])
+    with pytest.raises(walpost.ConsumerStoppedError) as stopped:
+        walpost.django.OutboxTester().deliver(billing, walpost.Event.of("order", 1, "Placed", {}))
+    [command] = re.findall(r"manage.py (sqlmigrate .*) \|", str(stopped.value))
+    empty.execute(call_command(*command.split(), stdout=io.StringIO()))
+    assert column(empty, TABLES) == BOTH
+
+
+def test_django_migrations_skip_other_kinds_of_database() -> None:
+    call_command("migrate", database="sqlite", verbosity=0)
+    assert connections["sqlite"].introspection.table_names() == ["django_migrations"]
 
 
 def test_django_migrations_keep_existing_tables(db: psycopg.Connection) -> None:

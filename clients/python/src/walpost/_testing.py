@@ -61,7 +61,7 @@ class BaseTester:
         headers = [*event.headers, *((name, str(value).encode()) for name, value in fields.items() if value)]
         topic = event.topic or consumer._settings.topics[0]
         record = Record(topic, 0, 0, event.aggregate_id.encode(), event.value, headers, int(time.time() * 1000))
-        attempt = Attempt(Functions(self._database, consumer._settings), consumer._handlers)
+        attempt = Attempt(Functions(self._database_of(consumer), consumer._settings), consumer._handlers)
         outcome, _ = attempt.run(lambda sql: sql.receive_record(record))[0]
         return outcome
 
@@ -72,5 +72,9 @@ class BaseTester:
 
     def reset_consumer(self, consumer: BaseConsumer[...]) -> None:
         """Delete all that the consumer has recorded about its events."""
-        with self._database.transaction():
-            Functions(self._database, consumer._settings).reset_consumer()
+        database = self._database_of(consumer)
+        with database.transaction():
+            Functions(database, consumer._settings).reset_consumer()
+
+    def _database_of(self, consumer: BaseConsumer[...]) -> Database:
+        return self._database

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, Unpack
+from typing import Any, Unpack, cast
 from uuid import UUID
 
 from asgiref.sync import sync_to_async
@@ -39,7 +39,7 @@ def emit(
     if connection.get_autocommit():
         raise NoTransactionError(
             f"emit needs a transaction on the database {connection.alias!r}: "
-            "put the change and emit into one transaction.atomic()"
+            f"put the change and emit into one transaction.atomic(using={connection.alias!r})"
         )
     insert = Insert(connection.alias, _encode, aggregate_type, aggregate_id, event_type, payload, options)
     # As with a failed save(), atomic() must roll back and drop its on_commit callbacks if the caller catches the error.
@@ -62,7 +62,9 @@ class _Database(Database):
     def __init__(self, alias: str) -> None:
         self._alias = alias
         self.upgrade_hint = (
-            f"add walpost.django.consumer to INSTALLED_APPS, and run manage.py migrate --database {alias}"
+            f"add walpost.django.consumer to INSTALLED_APPS, and run manage.py migrate --database {alias}. "
+            "If that applies nothing, let your routers allow the app walpost_consumer there, and run "
+            f"manage.py sqlmigrate walpost_consumer 0001 --database {alias} | manage.py dbshell --database {alias}"
         )
 
     @contextmanager
@@ -89,7 +91,9 @@ class _Database(Database):
         return handler(event)
 
     def is_lost(self) -> bool:
-        return bool(connections[self._alias].connection.closed)
+        connection = connections[self._alias]
+        # A handler that calls close_old_connections() fails each time, so that is no outage.
+        return not connection.closed_in_transaction and bool(connection.connection.closed)
 
 
 class _ConsumerDatabase(_Database):
@@ -131,7 +135,10 @@ class Consumer(BaseConsumer[[Event]]):
 
 
 class OutboxTester(BaseTester):
-    """Reads the outbox and delivers events on one of a test's databases."""
+    """Reads the outbox on one of a test's databases, and delivers each event on its consumer's database."""
 
     def __init__(self, *, using: str | None = None, table: str = DEFAULT_TABLE) -> None:
         super().__init__(_Database(using or DEFAULT_DB_ALIAS), table)
+
+    def _database_of(self, consumer: BaseConsumer[...]) -> Database:
+        return _Database(cast(Consumer, consumer)._alias)

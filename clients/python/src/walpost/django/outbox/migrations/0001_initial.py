@@ -1,8 +1,9 @@
 from django.db import migrations
 
 from walpost import outbox_sql
+from walpost.django._operations import CreateTables
 
 
 class Migration(migrations.Migration):
     # Reversing keeps the table, whose events may be unpublished.
-    operations = [migrations.RunSQL([outbox_sql()], migrations.RunSQL.noop)]
+    operations = [CreateTables(outbox_sql())]
