@@ -18,6 +18,7 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scop
 
 import walpost
 from walpost import NoTransactionError
+from walpost._errors import sqlstate
 
 PLACED = ("order", 1, "Placed", {"amount": 1})
 AWKWARD = {"text": '100% :name %(x)s \\ "é"'}
@@ -33,12 +34,12 @@ def test_every_field_is_stored(framework: Framework) -> None:
     }
     with framework.transaction():
         assert framework.emit("order", 7, "Paid", AWKWARD, headers={"source": "é"}, **fields) == fields["id"]
-        framework.emit("order", 8, "Placed", b'{"encoded": true}')
+        framework.emit("order", 8, "Placed", ["listed"])
     paid, placed = framework.tester().emitted()
     assert {name: getattr(paid, name) for name in fields} == fields
     assert (paid.aggregate_type, paid.aggregate_id, paid.type, paid.payload) == ("order", "7", "Paid", AWKWARD)
     assert paid.headers == [("source", "é".encode())]
-    assert (placed.id.version, placed.version, placed.payload) == (7, None, {"encoded": True})
+    assert (placed.id.version, placed.version, placed.payload) == (7, None, ["listed"])
     assert framework.tester().emitted("Placed") == [placed]
     framework.tester().clear_outbox()
     assert framework.tester().emitted() == []
@@ -60,11 +61,12 @@ def test_a_binary_table_with_an_awkward_name(framework: Framework, db: psycopg.C
     table = 'public.50% :of "it"'
     with framework.transaction():
         framework.emit("order", 1, "Placed", b"\0\xff", table=table)
-        framework.emit("order", 1, "Placed", AWKWARD, table=table)
-    with pytest.raises(ValueError), framework.transaction():
-        framework.emit("order", 1, "Placed", b"\0\xff")
-    binary, encoded = framework.tester(table=table).emitted()
-    assert (binary.value, encoded.payload) == (b"\0\xff", AWKWARD)
+    for payload, mismatched in (AWKWARD, table), (b"{}", "outbox_events"):
+        with pytest.raises(Exception) as refused, framework.transaction():
+            framework.emit("order", 1, "Placed", payload, table=mismatched)
+        assert sqlstate(refused.value) == "42804"
+    [binary] = framework.tester(table=table).emitted()
+    assert binary.value == b"\0\xff"
 
 
 def test_the_trace_context_is_passed_on(framework: Framework, db: psycopg.Connection) -> None:

@@ -96,7 +96,7 @@ def create_event(
     if payload is None:
         raise ValueError("the payload is None: pass {} for an event without data")
     if isinstance(payload, str) and payload.lstrip().startswith(("{", "[")):
-        raise ValueError("the payload is JSON in a str, which would be encoded twice: pass the object, or bytes")
+        raise ValueError("the payload is JSON in a str, which would be encoded twice: pass json.loads(payload)")
     version = options.get("version")
     if version is not None and version < 1:
         raise ValueError(f"the event's version is {version}, but versions start at 1")

@@ -1,8 +1,8 @@
-"""The statements that write an event. The frameworks' modules run them."""
+"""The statement that writes an event. The frameworks' modules run it."""
 
 import json
-from collections.abc import Hashable
-from typing import Any
+from typing import Any, NamedTuple
+from uuid import UUID
 
 from walpost._event import Encoder, EventOptions, create_event
 
@@ -17,11 +17,6 @@ DEFAULT_TABLE = "outbox_events"
 # The table refuses an event whose traceparent or tracestate is longer.
 _MAX_TRACE_LENGTH = 512
 
-# Whether the payload column is bytea, by database and table.
-_is_binary: dict[tuple[Hashable, str], bool] = {}
-
-Statement = tuple[str, dict[str, Any]]
-
 
 class EmitOptions(EventOptions, total=False):
     """The keyword arguments of emit."""
@@ -34,63 +29,40 @@ def quote_table(table: str) -> str:
     return ".".join('"' + name.replace('"', '""') + '"' for name in table.split(".", 1))
 
 
-class Insert:
-    """One event's insert, with parameters in the style %(name)s.
+class Insert(NamedTuple):
+    """One event's insert, with parameters in the style %(name)s."""
 
-    The first insert into a table needs the type of its payload column: run column_query, and pass its result to learn.
-    """
-
-    def __init__(
-        self,
-        database: Hashable,
-        encode: Encoder,
-        aggregate_type: str,
-        aggregate_id: object,
-        event_type: str,
-        payload: object,
-        options: EmitOptions,
-    ) -> None:
-        self._table = quote_table(options.pop("table", DEFAULT_TABLE))
-        self._key = (database, self._table)
-        self.event = create_event(encode, aggregate_type, aggregate_id, event_type, payload, options)
-        self._headers = options.get("headers")
-
-    def column_query(self) -> Statement | None:
-        if self._key in _is_binary:
-            return None
-        sql = """select bool_or(atttypid = 'bytea'::regtype) from pg_attribute
-                  where attrelid = cast(cast(%(table)s as text) as regclass) and attname = 'payload'"""
-        return sql, {"table": self._table}
-
-    def learn(self, is_binary: bool) -> None:
-        _is_binary[self._key] = is_binary
-
-    def statement(self) -> Statement:
-        event = self.event
-        trace = _current_trace()
-        row = {
-            "event_id": str(event.id),
-            "aggregate_type": event.aggregate_type,
-            "aggregate_id": event.aggregate_id,
-            "aggregate_version": event.version,
-            "event_type": event.type,
-            "schema_version": event.schema_version,
-            "payload": event.value if _is_binary[self._key] else _to_text(event.value or b""),
-            "occurred_at": event.occurred_at,
-            "tenant_id": event.tenant_id,
-            "traceparent": trace.get("traceparent"),
-            "tracestate": trace.get("tracestate"),
-            "headers": json.dumps(dict(self._headers)) if self._headers else None,
-        }
-        values = ", ".join(f"%({column})s" for column in row)
-        return f"insert into {self._table.replace('%', '%%')} ({', '.join(row)}) values ({values})", row
+    event_id: UUID
+    sql: str
+    parameters: dict[str, Any]
 
 
-def _to_text(payload: bytes) -> str:
-    try:
-        return payload.decode()
-    except UnicodeDecodeError as error:
-        raise ValueError("the payload is not UTF-8, so the outbox needs a bytea column for it") from error
+def create_insert(
+    encode: Encoder, aggregate_type: str, aggregate_id: object, event_type: str, payload: object, options: EmitOptions
+) -> Insert:
+    """Return the insert for emit's arguments. PostgreSQL refuses JSON for a bytea column, and bytes for a jsonb one."""
+    table = quote_table(options.pop("table", DEFAULT_TABLE)).replace("%", "%%")
+    event = create_event(encode, aggregate_type, aggregate_id, event_type, payload, options)
+    is_binary = isinstance(payload, bytes)
+    headers = options.get("headers")
+    trace = _current_trace()
+    row = {
+        "event_id": str(event.id),
+        "aggregate_type": event.aggregate_type,
+        "aggregate_id": event.aggregate_id,
+        "aggregate_version": event.version,
+        "event_type": event.type,
+        "schema_version": event.schema_version,
+        "payload": payload if is_binary else (event.value or b"").decode(),
+        "occurred_at": event.occurred_at,
+        "tenant_id": event.tenant_id,
+        "traceparent": trace.get("traceparent"),
+        "tracestate": trace.get("tracestate"),
+        "headers": json.dumps(dict(headers)) if headers else None,
+    }
+    values = {column: f"%({column})s" for column in row}
+    values["payload"] = f"cast(%(payload)s as {'bytea' if is_binary else 'json'})"
+    return Insert(event.id, f"insert into {table} ({', '.join(values)}) values ({', '.join(values.values())})", row)
 
 
 def _current_trace() -> dict[str, str]:

@@ -5,7 +5,7 @@ from contextlib import AbstractContextManager, closing, contextmanager
 from typing import Any, Unpack
 from uuid import UUID
 
-from psycopg import AsyncConnection, Connection, IsolationLevel, Rollback
+from psycopg import AsyncConnection, BaseConnection, Connection, IsolationLevel, Rollback
 from psycopg.adapt import PyFormat
 from psycopg.pq import TransactionStatus
 from psycopg.rows import tuple_row
@@ -14,8 +14,8 @@ from psycopg.types.json import Jsonb
 from walpost._consumer import BaseConsumer, ConsumerOptions
 from walpost._database import Database, Handler, Rows
 from walpost._errors import NoTransactionError
-from walpost._event import Event
-from walpost._outbox import DEFAULT_TABLE, EmitOptions, Insert
+from walpost._event import Encoder, Event
+from walpost._outbox import DEFAULT_TABLE, EmitOptions, create_insert
 from walpost._testing import BaseTester
 
 __all__ = ["Consumer", "OutboxTester", "aemit", "emit"]
@@ -30,12 +30,10 @@ def emit(
     **options: Unpack[EmitOptions],
 ) -> UUID:
     """Write an event in the connection's open transaction, and return its id. set_json_dumps chooses the encoder."""
-    insert = _create_insert(connection, aggregate_type, aggregate_id, event_type, payload, options)
-    with connection.cursor(row_factory=tuple_row) as cursor:
-        if query := insert.column_query():
-            insert.learn(cursor.execute(*query).fetchall()[0][0])
-        cursor.execute(*insert.statement())
-    return insert.event.id
+    _require_transaction(connection)
+    insert = create_insert(_get_encoder(connection), aggregate_type, aggregate_id, event_type, payload, options)
+    connection.execute(insert.sql, insert.parameters)
+    return insert.event_id
 
 
 async def aemit(
@@ -47,33 +45,20 @@ async def aemit(
     **options: Unpack[EmitOptions],
 ) -> UUID:
     """Write an event as emit does, on an asynchronous connection."""
-    insert = _create_insert(connection, aggregate_type, aggregate_id, event_type, payload, options)
-    async with connection.cursor(row_factory=tuple_row) as cursor:
-        if query := insert.column_query():
-            await cursor.execute(*query)
-            insert.learn((await cursor.fetchall())[0][0])
-        await cursor.execute(*insert.statement())
-    return insert.event.id
+    _require_transaction(connection)
+    insert = create_insert(_get_encoder(connection), aggregate_type, aggregate_id, event_type, payload, options)
+    await connection.execute(insert.sql, insert.parameters)
+    return insert.event_id
 
 
-def _create_insert(
-    connection: Connection[Any] | AsyncConnection[Any],
-    aggregate_type: str,
-    aggregate_id: object,
-    event_type: str,
-    payload: object,
-    options: EmitOptions,
-) -> Insert:
-    info = connection.info
-    if info.transaction_status == TransactionStatus.IDLE:
+def _require_transaction(connection: BaseConnection[Any]) -> None:
+    if connection.info.transaction_status == TransactionStatus.IDLE:
         raise NoTransactionError("emit needs a transaction: put the change and emit into one connection.transaction()")
 
-    def encode(value: object) -> bytes:
-        dumper = connection.adapters.get_dumper(Jsonb, PyFormat.TEXT)(Jsonb, connection)
-        return bytes(dumper.dump(Jsonb(value)) or b"")
 
-    database = (info.host, info.port, info.dbname)
-    return Insert(database, encode, aggregate_type, aggregate_id, event_type, payload, options)
+def _get_encoder(connection: BaseConnection[Any]) -> Encoder:
+    dumper = connection.adapters.get_dumper(Jsonb, PyFormat.TEXT)(Jsonb, connection)
+    return lambda value: bytes(dumper.dump(Jsonb(value)) or b"")
 
 
 class _Database(Database):

@@ -7,14 +7,14 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Unpack
 from uuid import UUID
 
-from sqlalchemy import Connection, CursorResult, Engine, text
+from sqlalchemy import Connection, Engine, text
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from walpost._consumer import BaseConsumer, ConsumerOptions
 from walpost._database import Database, Handler, Rows
 from walpost._errors import NoTransactionError
 from walpost._event import Event
-from walpost._outbox import DEFAULT_TABLE, EmitOptions, Insert
+from walpost._outbox import DEFAULT_TABLE, EmitOptions, create_insert
 from walpost._testing import BaseTester
 
 if TYPE_CHECKING:  # the module needs greenlet
@@ -44,11 +44,10 @@ def emit(
     if isinstance(owner, Session):
         owner.flush()  # locks the aggregate's row before the event is inserted
     encode = getattr(connection.dialect, "_json_serializer", None) or json.dumps  # the engine has no public accessor
-    insert = Insert(connection.engine.url, encode, aggregate_type, aggregate_id, event_type, payload, options)
-    if query := insert.column_query():
-        insert.learn(_execute(connection, *query).scalar_one())
-    _execute(connection, *insert.statement())
-    return insert.event.id
+    insert = create_insert(encode, aggregate_type, aggregate_id, event_type, payload, options)
+    escaped = re.sub(r"(?<!:):(?=\w)", r"\\:", insert.sql)  # text() has the style :name, and works with any driver
+    connection.execute(text(escaped % {name: f":{name}" for name in insert.parameters}), insert.parameters)
+    return insert.event_id
 
 
 async def aemit(
@@ -61,12 +60,6 @@ async def aemit(
 ) -> UUID:
     """Write an event as emit does, in an asynchronous session."""
     return await session.run_sync(emit, aggregate_type, aggregate_id, event_type, payload, **options)
-
-
-def _execute(connection: Connection, sql: str, parameters: dict[str, Any]) -> CursorResult[Any]:
-    """Run a statement whose parameters have the style %(name)s, with any driver."""
-    escaped = re.sub(r"(?<!:):(?=\w)", r"\\:", sql)
-    return connection.execute(text(escaped % {name: f":{name}" for name in parameters}), parameters)
 
 
 class _Database(Database):

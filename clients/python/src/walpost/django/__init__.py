@@ -16,7 +16,7 @@ from walpost._database import Database, Handler, Rows
 from walpost._errors import NoTransactionError
 from walpost._event import Event
 from walpost._inbox import logger
-from walpost._outbox import DEFAULT_TABLE, EmitOptions, Insert
+from walpost._outbox import DEFAULT_TABLE, EmitOptions, create_insert
 from walpost._testing import BaseTester
 
 __all__ = ["Consumer", "OutboxTester", "aemit", "emit"]
@@ -41,14 +41,11 @@ def emit(
             f"emit needs a transaction on the database {connection.alias!r}: "
             f"put the change and emit into one transaction.atomic(using={connection.alias!r})"
         )
-    insert = Insert(connection.alias, _encode, aggregate_type, aggregate_id, event_type, payload, options)
+    insert = create_insert(_encode, aggregate_type, aggregate_id, event_type, payload, options)
     # As with a failed save(), atomic() must roll back and drop its on_commit callbacks if the caller catches the error.
     with transaction.mark_for_rollback_on_error(connection.alias), connection.cursor() as cursor:
-        if query := insert.column_query():
-            cursor.execute(*query)
-            insert.learn(cursor.fetchone()[0])
-        cursor.execute(*insert.statement())
-    return insert.event.id
+        cursor.execute(insert.sql, insert.parameters)
+    return insert.event_id
 
 
 aemit = sync_to_async(emit)
