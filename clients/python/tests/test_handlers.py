@@ -141,7 +141,9 @@ def test_a_failure_is_parked_and_an_outage_is_not(framework: Framework, db: psyc
 
 
 @pytest.mark.parametrize("statement", ["commit", "rollback"])
-def test_a_handler_cannot_end_the_transaction(framework: Framework, db: psycopg.Connection, statement: str) -> None:
+def test_a_handler_cannot_end_the_transaction_of_other_events(
+    framework: Framework, db: psycopg.Connection, statement: str
+) -> None:
     billing = framework.consumer(**BILLING)
 
     @billing.on("Placed")

@@ -1,6 +1,7 @@
 """The calls of the consumer's SQL functions, which hold all rules. See docs/reference/consumer-sql.md."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -19,11 +20,6 @@ _RECORD = """%s, %s, %s, %s::bytea, %s::bytea, %s::text[], %s::bytea[],
 _EVENT = """outcome, event_id::text, aggregate_type, aggregate_id, event_type, payload, aggregate_version,
             schema_version, case when occurred_at between '0001-01-03' and '9999-12-29' then occurred_at end,
             tenant_id, topic, header_names, header_values"""
-
-# A commit would record events as applied before their handlers have run. PostgreSQL evaluates a held cursor
-# at the commit, so that fails while this one is open. After a rollback, closing the cursor fails.
-_GUARD = '"a handler must not roll back"'
-_OPEN_GUARD = f"declare {_GUARD} cursor with hold for select current_setting('a handler must not commit')"
 
 Outcomes = list[tuple[str, Event]]
 
@@ -81,13 +77,22 @@ class Functions:
     def reset_consumer(self) -> None:
         self._call("select reset_consumer(%s)")
 
-    def forbid_commit(self) -> None:
-        """Make a commit fail until the probe."""
-        self.database.query(_OPEN_GUARD)
-
     def probe(self) -> None:
-        """Fail if a handler has caught a statement's error, violated a deferred constraint, or rolled back."""
-        self.database.query(f"close {_GUARD}; set constraints all immediate; set constraints all deferred")
+        """Fail if a handler has caught a statement's error, or has violated a deferred constraint."""
+        self.database.query("set constraints all immediate; set constraints all deferred")
+
+    @contextmanager
+    def keeping_transaction(self) -> Iterator[None]:
+        """Fail if the block commits or rolls back.
+
+        PostgreSQL evaluates a held cursor at the commit, which then fails. After a rollback, the cursor is missing.
+        """
+        cursor = '"a handler must not roll back"'
+        self.database.query(
+            f"declare {cursor} cursor with hold for select current_setting('a handler must not commit')"
+        )
+        yield
+        self.database.query(f"close {cursor}")
 
     def sweep(self) -> None:
         arguments = [self._settings.group, self._settings.sweep_keep]

@@ -3,9 +3,8 @@
 import inspect
 from collections.abc import Collection
 
-from walpost._database import Handler
+from walpost._database import Database, Handler
 from walpost._event import Event
-from walpost._functions import Functions
 
 # Calling such a function does not run its body, so its work would be outside the transaction.
 _LAZY_FUNCTIONS = (inspect.iscoroutinefunction, inspect.isasyncgenfunction, inspect.isgeneratorfunction)
@@ -28,18 +27,17 @@ class Handlers:
                 raise ValueError(f"schema version {version} of {event_type!r} already has {versions[version]!r}")
             versions[version] = handler
 
-    def call(self, sql: Functions, event: Event) -> None:
-        """Call the event's handler if it has one, and check that its effect can commit."""
+    def call(self, database: Database, event: Event) -> bool:
+        """Call the event's handler, and report whether it has one."""
         versions = self._by_type.get(event.type)
         if versions is None:
             if not event.type:
                 raise LookupError('the record has no event type: if its topic has only one, add "" to that handler')
-            return
+            return False
         handler = versions.get(event.schema_version)
         if handler is None:
             raise LookupError(f"no handler reads schema version {event.schema_version} of {event.type!r}")
-        sql.forbid_commit()
-        result = sql.database.call(handler, event)
+        result = database.call(handler, event)
         if result is not None and any(is_lazy(result) for is_lazy in _LAZY_RESULTS):  # a decorator has hidden it
             raise TypeError(f"the handler {handler!r} must be synchronous, but returned {type(result).__name__}")
-        sql.probe()
+        return True

@@ -4,7 +4,7 @@ import logging
 import re
 import traceback
 from collections.abc import Callable
-from contextlib import AbstractContextManager, ExitStack
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from uuid import UUID
 
 from walpost._database import Database
@@ -36,11 +36,15 @@ class Attempt:
         database = self._sql.database
         with database.transaction():
             outcomes = query(self._sql)
+            # A handler that ends the transaction would separate the other events' effects from their records.
+            guard = self._sql.keeping_transaction if len(outcomes) > 1 else nullcontext
             try:
                 for outcome, event in outcomes:
                     if outcome == "apply":
                         self.event_id = event.id
-                        self._handlers.call(self._sql, event)
+                        with guard():
+                            if self._handlers.call(database, event):
+                                self._sql.probe()
             except Exception:
                 self._lost = database.is_lost()  # after the rollback, the framework may have another connection
                 raise
