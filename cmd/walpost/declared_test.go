@@ -57,7 +57,7 @@ func TestCommandsAreDeclared(t *testing.T) {
 	spelled := regexp.MustCompile(`("|: )` + command + `|^` + command + `[a-z ]* --`)
 	exempt := []string{
 		"checkpoint/deprecated.go", "sink/wait.go", // exported constants
-		"internal/source/setup/print.go",                                                                               // comments in SQL
+		"internal/source/setup/print.go", "internal/source/setup/migration.go", // comments in SQL
 		"cmd/walpost/help.go", "internal/command/takeovercmd/next_commands.go", "internal/command/initcmd/takeover.go", // they repeat the user's own command line
 	}
 	for _, dir := range []string{"checkpoint", "cmd/walpost", "internal", "sink", "slot"} {

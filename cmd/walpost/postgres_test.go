@@ -226,7 +226,7 @@ func TestInitAndStatus(t *testing.T) {
 		},
 		{
 			name: "validate with the tables", args: []string{"config", "validate", "--connect", "--brokers=k"},
-			want: result{0, "the configuration is valid (no file) and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: walpost check\n", ""},
+			want: result{0, "the configuration is valid (no file) and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: walpost check --brokers k\n", ""},
 		},
 		{
 			name: "validate with a column that is not there", args: []string{"config", "validate", "--connect", "--brokers=k", "--config=" + typo},
@@ -253,7 +253,7 @@ func TestInitAndStatus(t *testing.T) {
 		{
 			name: "validate with a generated column that is not sent", args: []string{"config", "validate", "--connect", "--brokers=k", "--table=public.computed"},
 			sql:  "alter table computed alter tenant_id drop expression",
-			want: result{0, "the configuration is valid (no file) and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: walpost check --table public.computed\n", ""},
+			want: result{0, "the configuration is valid (no file) and fits the outbox tables; Kafka, privileges, publication and slot were not checked\nnext: walpost check --table public.computed --brokers k\n", ""},
 		},
 		{
 			name: "a publication that publishes more", args: []string{"init"},

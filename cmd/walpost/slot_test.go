@@ -79,7 +79,7 @@ func TestI2SlotRenamedWithQuarantine(t *testing.T) {
 		}
 		drop := "walpost slot drop --slot " + old + " --leave-gap"
 		expect(4, drop, "init", "--slot="+name)
-		expect(4, drop, "run", "--slot="+name, "--brokers=127.0.0.1:1", "--snapshot=initial")
+		expect(4, strings.Replace(drop, "--slot", "--brokers 127.0.0.1:1 --slot", 1), "run", "--slot="+name, "--brokers=127.0.0.1:1", "--snapshot=initial")
 		expect(0, "is dropped", strings.Fields(drop)[1:]...)
 		expect(4, "which was dropped", "run", "--slot="+name, "--brokers=127.0.0.1:1")
 		expect(0, "", "init", "--slot="+name)
