@@ -19,6 +19,32 @@ const PartitionerUndecided = "partitioner_undecided"
 // each topic whose keys would move. It delays the refresh of metadata, so it must return within seconds.
 type Admit func(ctx context.Context, c *client.Client, topics []string) map[string]error
 
+// AdmitScanned examines the topics that a scan is about to add to r.Offsets, and notes the refused ones in r.Unadmitted.
+// Without that, they would enter the checkpoint and count as written.
+func (k *Kafka) AdmitScanned(ctx context.Context, r *Recovery, added map[Partition]int64) {
+	defer k.disconnect()
+	topics := make(map[string]bool)
+	for p := range added {
+		topics[p.Topic] = true
+	}
+	for p := range r.Offsets {
+		delete(topics, p.Topic)
+	}
+	if r.Unadmitted == nil {
+		r.Unadmitted = make(map[string]bool)
+	}
+	for topic := range r.Admit(ctx, k.client, slices.Sorted(maps.Keys(topics))) {
+		r.Unadmitted[topic] = true
+	}
+}
+
+// Admitted returns a copy of offsets without the partitions of r.Unadmitted.
+func (r *Recovery) Admitted(offsets map[Partition]int64) map[Partition]int64 {
+	admitted := maps.Clone(offsets)
+	maps.DeleteFunc(admitted, func(p Partition, _ int64) bool { return r.Unadmitted[p.Topic] })
+	return admitted
+}
+
 // dropRefused blocks the topics that Recovery.Admit refuses, and deletes their partitions from ends. They stay out of
 // the checkpoint, so the next relay examines them again.
 func (r *registrar) dropRefused(ctx context.Context, ends map[Partition]int64) {

@@ -55,6 +55,9 @@ type Recovery struct {
 	Register func(context.Context, map[Partition]int64) error
 	// Admit is called before Register gets the first partitions of a topic. It may be nil.
 	Admit Admit
+	// Unadmitted are the topics of Offsets that the slot has not written, and that Admit has refused. They are scanned,
+	// but stay out of the checkpoint, so their first record is still subject to Admit. See Kafka.AdmitScanned.
+	Unadmitted map[string]bool
 	// RegisterProducers must make the list durable, in the place of the one before,
 	// before the first record is sent under the last of it.
 	RegisterProducers func(context.Context, []Producer) error
@@ -169,7 +172,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	k.session.transactionalID = f.id
 	k.session.unanswered = false
 	k.replay = newReplay(&r, tail, compare, replaced.list)
-	ends := maps.Clone(tail.Ends) // the sink changes both maps, and the tail is read again later
+	ends := r.Admitted(tail.Ends) // the sink changes both maps, and the tail is read again later
 	lost := make(map[Partition]int64)
 	maps.Copy(lost, tail.Lost)
 	k.progress.readEnds, k.progress.inherited, k.predecessorsWrote, k.losses.atStart = ends, nil, len(ends) > 0, tail.Anchors

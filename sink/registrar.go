@@ -43,7 +43,7 @@ func (r *registrar) begin(recovery *Recovery) (tried <-chan struct{}) {
 		r.holds = nil
 	}
 	r.progress.registered = make(map[Partition]int64, len(recovery.Offsets))
-	maps.Copy(r.progress.registered, recovery.Offsets)
+	maps.Copy(r.progress.registered, recovery.Admitted(recovery.Offsets))
 	maps.DeleteFunc(r.progress.registered, func(_ Partition, at int64) bool { return at == gone })
 	r.mu.Unlock()
 	done := make(chan struct{})

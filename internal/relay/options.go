@@ -62,6 +62,7 @@ type Kafka interface {
 
 	ClusterID(context.Context) (string, error)
 	LookAhead(topics []string)
+	AdmitScanned(context.Context, *sink.Recovery, map[sink.Partition]int64)
 	Recover(context.Context, sink.Recovery) error
 	HasCopies() bool
 	ExpectReuse(sink.Reuse)

@@ -235,6 +235,9 @@ func (t *term) widen(ctx context.Context, plan *sink.Recovery, w widening) error
 	} else if err != nil {
 		return t.sinkError(ctx, err)
 	}
+	if plan.Admit != nil {
+		t.kafka.AdmitScanned(ctx, plan, found)
+	}
 	for p, offset := range found {
 		if own, ok := plan.Offsets[p]; !ok || w.lower && offset <= own || w.raise && offset > own {
 			plan.Offsets[p] = offset
@@ -255,7 +258,7 @@ func (t *term) widen(ctx context.Context, plan *sink.Recovery, w widening) error
 		c.producers = nil // the next relay could not tell which partitions they are
 		c.writeLock.Unlock()
 	}
-	if err := c.write(ctx, t, t.tracker.Mark(), plan.Offsets); err != nil && !c.goOnWithout(err) {
+	if err := c.write(ctx, t, t.tracker.Mark(), plan.Admitted(plan.Offsets)); err != nil && !c.goOnWithout(err) {
 		return err
 	}
 	return nil

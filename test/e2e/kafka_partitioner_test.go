@@ -55,16 +55,7 @@ func TestPartitioners(t *testing.T) {
 			cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+libraries)
 			pipe(o.t, cmd)
 		}},
-		{"fnv1a", "murmur2", func(o *outbox, name string) {
-			admin := kafkaAdmin(o.t, o.brokers)
-			w := &kafka.Writer{Addr: admin.Addr, Transport: admin.Transport, Topic: name, Balancer: &kafka.Hash{}, RequiredAcks: kafka.RequireAll}
-			var messages []kafka.Message
-			for key := range keys {
-				messages = append(messages, kafka.Message{Key: []byte(strconv.Itoa(key)), Value: []byte("{}")})
-			}
-			must.OK(o.t, w.WriteMessages(testkit.Context(o.t), messages...))
-			must.OK(o.t, w.Close())
-		}},
+		{"fnv1a", "murmur2", func(o *outbox, name string) { fillByFNV1a(o, name, keys) }},
 	} {
 		t.Run(c.partitioner, func(t *testing.T) {
 			o := newOutbox(t, kafkaMajor)
@@ -129,6 +120,44 @@ func TestPartitioners(t *testing.T) {
 	}
 }
 
+// TestBackfillSamplesTopics checks that a backfill before the slot's first write does not move the keys of another
+// partitioner, also after a restart, and that following the hint leaves no finding.
+func TestBackfillSamplesTopics(t *testing.T) {
+	tier.Long(t, tier.Kafka)
+	t.Parallel()
+	const keys = 60
+	o := newOutbox(t, kafkaMajor)
+	testkit.CreateTopic(t, o.brokers, o.topic("order"), 6)
+	fillByFNV1a(o, o.topic("order"), keys)
+	o.exec(`select pg_drop_replication_slot($1)`, o.slot)
+	o.insertMany("order", 0, keys, keys)
+	_, said, code := o.run("recover", "--offline", "--quarantine-topic-missing-after", "2s")
+	if n := len(o.read("order")); n != keys || code != 3 {
+		t.Fatalf("the topic has %d records, and recover exits with %d: %s", n, code, said)
+	}
+
+	r := o.start()
+	r.awaitReady()
+	o.insertMany("order", keys, keys, keys)
+	o.awaitConfirmed()
+	said, _, _ = o.run("status", "--admin-listen", r.Admin())
+	if n := len(o.read("order")); n != keys || !strings.Contains(said, "walpost maintenance start") {
+		t.Fatalf("after a restart, the topic has %d records, and status shows: %s", n, said)
+	}
+	r.stop()
+
+	o.must("maintenance", "start", "--reason", "the old relay's partitioner")
+	r = o.start("--kafka-partitioner", "fnv1a")
+	o.awaitCount("order", 3*keys)
+	if n := countPlacements(o, "order"); n != keys {
+		t.Errorf("%d pairs of key and partition, want %d", n, keys)
+	}
+	testkit.Await(t, "a status without findings", func() bool {
+		_, _, code := o.run("status", "--admin-listen", r.Admin())
+		return code == 0
+	})
+}
+
 // countPlacements counts the distinct pairs of key and partition in a topic.
 func countPlacements(o *outbox, aggregateType string) int {
 	placed := map[string]bool{}
@@ -136,4 +165,16 @@ func countPlacements(o *outbox, aggregateType string) int {
 		placed[fmt.Sprintf("%s/%d", rec.Key, rec.Partition)] = true
 	}
 	return len(placed)
+}
+
+// fillByFNV1a writes one record for each key, in the partition that sarama and kafka-go choose.
+func fillByFNV1a(o *outbox, name string, keys int) {
+	admin := kafkaAdmin(o.t, o.brokers)
+	w := &kafka.Writer{Addr: admin.Addr, Transport: admin.Transport, Topic: name, Balancer: &kafka.Hash{}, RequiredAcks: kafka.RequireAll}
+	var messages []kafka.Message
+	for key := range keys {
+		messages = append(messages, kafka.Message{Key: []byte(strconv.Itoa(key)), Value: []byte("{}")})
+	}
+	must.OK(o.t, w.WriteMessages(testkit.Context(o.t), messages...))
+	must.OK(o.t, w.Close())
 }

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
@@ -42,9 +43,10 @@ func (w *Watcher) Admit(ctx context.Context, c *client.Client, topics []string) 
 // undecided describes a topic in which another partitioner prevails, with both ways to continue.
 func (s *Sample) undecided() error {
 	other := s.Prevailing()
-	return problem.New(
-		fmt.Sprintf("its newest records were placed by %s, and kafka.partitioner is not set: the default would move %d of %d sampled keys to another partition",
+	return &problem.Error{
+		Text: fmt.Sprintf("its newest records were placed by %s, and kafka.partitioner is not set: the default would move %d of %d sampled keys to another partition",
 			other, s.Moving(), s.Keys),
-		fmt.Sprintf("set kafka.partitioner to %s, which keeps these keys in their partitions but applies to all topics, and restart the relay; "+
-			"or let consumers catch up, set it to %s, and restart", other, s.Configured))
+		Fix: problem.Do("set kafka.partitioner to %s, which keeps these keys in their partitions but applies to all topics, announce that change with %q, and restart the relay; "+
+			"or let consumers catch up, set it to %s, and restart", other, walpost.MaintenanceStart, s.Configured),
+	}
 }
