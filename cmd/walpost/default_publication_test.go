@@ -60,6 +60,9 @@ func TestDefaultPublication(t *testing.T) {
 			if status.Publication.Name != want {
 				t.Errorf("status uses %q, want %q", status.Publication.Name, want)
 			}
+			if got := walpost("config", "print"); !strings.Contains(got.stdout+got.stderr, want) {
+				t.Errorf("config print does not name %q: %+v", want, got)
+			}
 			if !c.existing {
 				testkit.ExecOn(t, db, "drop publication dbz_publication")
 			}
