@@ -32,15 +32,19 @@ type largeRows struct {
 
 	message []byte // of the current row; nil if it was too long to be read whole
 	stored  bool   // a retry can read the whole current row, from its parts or its table
+	forgone bool   // the current change is to be quarantined without its long values
 }
 
 func (l *largeRows) beginRow(message []byte) {
 	l.message = message
 	l.stored = false
+	l.forgone = false
 }
 
-// isIncomplete reports whether the current change lacks long values that are stored nowhere.
-func (l *largeRows) isIncomplete(c *decoder.Change) bool { return c.Long > 0 && !l.stored }
+// isIncomplete reports whether the current change lacks long values that must be stored, and are not.
+func (l *largeRows) isIncomplete(c *decoder.Change) bool {
+	return c.Long > 0 && !l.stored && !l.forgone
+}
 
 // decodeLong decodes a message that is longer than an event may be, without its long values. A new event is stored meanwhile.
 func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Change, error) {

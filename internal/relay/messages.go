@@ -65,7 +65,7 @@ func (p *pump) publishesUnasked() bool {
 }
 
 // screenUnasked corrects the translator's result for such a message. One that is too large for the relay goes to the
-// quarantine, if admitUnasked has let its parts be stored.
+// quarantine. If its parts were not stored, it gets an entry without content, so that the loss is reported.
 func (p *pump) screenUnasked(c *decoder.Change, publish bool, err error) (bool, error) {
 	switch {
 	case event.IsRegistryAway(err):
@@ -77,11 +77,16 @@ func (p *pump) screenUnasked(c *decoder.Change, publish bool, err error) (bool, 
 		return publish, nil
 	}
 	cause := rowchange.TooLarge(c, nil)
-	cause.Table = fmt.Sprintf("(logical message %.100q)", c.Message.Prefix)
 	if p.large.isIncomplete(c) {
-		p.log.Warn("skipping an oversized logical message: the quarantine has no room for it", zap.Error(cause), zap.String("hint", unaskedHint))
-		return false, nil
+		if !p.quarantine.On() || !p.quarantine.ReserveUnasked(0) {
+			p.log.Warn("skipping an oversized logical message: the quarantine has no room for it", zap.Error(cause),
+				zap.String("prefix", fmt.Sprintf("%.100s", c.Message.Prefix)), zap.String("hint", unaskedHint))
+			return false, nil
+		}
+		p.large.forgone = true
+		cause = rowchange.ContentNotStored(c)
 	}
+	cause.Table = fmt.Sprintf("(logical message %.100q)", c.Message.Prefix)
 	cause.Fix = cause.Fix.OrElse(health.ExcludePrefixHint)
 	return false, cause
 }

@@ -7,10 +7,11 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
+	"github.com/walpost/walpost/sink"
 )
 
 // TestOversizedMessages checks that a connector's logical messages that are too large for Kafka or for the relay are
-// quarantined, block nothing, and can be retried or excluded.
+// quarantined, block nothing, and can be retried or excluded. One that exceeds the quarantine's share is reported without its content.
 func TestOversizedMessages(t *testing.T) {
 	tier.Long(t, tier.Sources)
 	t.Parallel()
@@ -31,14 +32,17 @@ func TestOversizedMessages(t *testing.T) {
 	}
 	o.awaitCount("message", 1)
 	o.awaitConfirmed()
-	if n := o.quarantined("refused"); n != 2 {
-		t.Fatalf("%d messages are quarantined, want the 2 that fit the share", n)
+	if n := o.quarantined("refused"); n != 3 {
+		t.Fatalf("%d messages are quarantined, want 3", n)
 	}
+	const withoutContent = `select id::text from walpost.quarantine q where is_row
+		and not exists (select from walpost.quarantine_part p where (p.commit_lsn, p.ordinal) = (q.commit_lsn, q.ordinal))`
+	beyondShare := query[string](o, withoutContent)
 	if said := o.withFiles(3, connector, worker, "status"); !strings.Contains(said, "message.prefix.exclude.list") {
 		t.Errorf("status does not say how to exclude a prefix: %s", said)
 	}
 	emit("tool", forKafka)
-	o.awaitQuarantined("refused", 3)
+	o.awaitQuarantined("refused", 4)
 	r.stop()
 
 	id := query[string](o, `select max(id)::text from walpost.quarantine`)
@@ -47,7 +51,12 @@ func TestOversizedMessages(t *testing.T) {
 	}
 	keys["message.prefix.exclude.list"] = "tool"
 	connector, worker = o.connectorFiles(keys)
-	r = o.runDebezium(connector, worker)
+	r = o.runDebezium(connector, worker, "--max-event-bytes", "32MiB")
+	o.withFiles(3, connector, worker, "quarantine", "retry", beyondShare)
+	if reason := query[string](o, `select reason from walpost.quarantine where id::text = $1`, beyondShare); reason != sink.RowTooLarge {
+		t.Errorf("after a retry, the message without content has the reason %s", reason)
+	}
+	o.withFiles(0, connector, worker, "quarantine", "discard", beyondShare, "--reason", "written again")
 	o.withFiles(0, connector, worker, "quarantine", "discard", id, "--reason", "another tool's")
 	emit("tool", forShare)
 	emit("orders", 1) // the restart must not block the prefix

@@ -65,3 +65,11 @@ func TooLarge(c *decoder.Change, plan route.Plan) *event.Reject {
 	}
 	return r
 }
+
+// ContentNotStored refuses an oversized logical message whose content the quarantine does not have. No retry can publish it.
+func ContentNotStored(c *decoder.Change) *event.Reject {
+	r := TooLarge(c, nil)
+	r.Text = fmt.Sprintf("the message has %d bytes, and the quarantine had no room for its content", c.Long)
+	r.Fix = problem.If("a consumer needs this message", "have the application write it again in smaller parts, and run %q", walpost.Discard)
+	return r
+}

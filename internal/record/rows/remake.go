@@ -128,6 +128,9 @@ func (r *Remaking) complete(ctx context.Context, c *decoder.Change, at checkpoin
 	if err != nil {
 		return err
 	}
+	if len(row) == 0 && c.Kind == decoder.KindMessage {
+		return rowchange.ContentNotStored(c)
+	}
 	if len(row) == 0 {
 		return fmt.Errorf("walpost.quarantine_part no longer has the oversized values of the row at %s, number %d", at.Commit, at.Ordinal)
 	}
