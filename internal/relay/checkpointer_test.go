@@ -268,6 +268,8 @@ func (l *left) ScanSettled(uint64) bool { return false }
 
 func (l *left) ReplayOver(uint64)  {}
 func (l *left) LookAhead([]string) {}
+func (*left) AdmitScanned(context.Context, *sink.Recovery, map[sink.Partition]int64) {}
+
 func (l *left) ClusterID(context.Context) (string, error) {
 	if l.cluster != nil {
 		return *l.cluster, nil
