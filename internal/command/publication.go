@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
@@ -17,6 +18,14 @@ import (
 func (a *App) IsPublicationUndecided(cfg *config.Config) bool {
 	return a.Connector != nil && a.Connector.PublicationAutocreate == "all_tables" && !cfg.Postgres.PublicationChosen &&
 		cfg.Origin("postgres.publication") == connectorconfig.DefaultOrigin && cfg.Postgres.Publication == a.Connector.PublicationName
+}
+
+// NoteUndecidedPublication names both possible publications, for a command that does not connect.
+func (a *App) NoteUndecidedPublication(cfg *config.Config) {
+	if a.IsPublicationUndecided(cfg) {
+		a.Note(a.Textf("postgres.publication is %s instead if that publication exists, or if neither %s nor the slot does; %q shows the one in use",
+			start.OwnPublication(cfg.Postgres.Slot), cfg.Postgres.Publication, walpost.Status))
+	}
 }
 
 // ChoosePublication sets an undecided publication in cfg. Run does that for every session, so only a command that needs

@@ -266,8 +266,8 @@ func (l *left) ExpectReuse(sink.Reuse) {}
 
 func (l *left) ScanSettled(uint64) bool { return false }
 
-func (l *left) ReplayOver(uint64)  {}
-func (l *left) LookAhead([]string) {}
+func (l *left) ReplayOver(uint64)                                                    {}
+func (l *left) LookAhead([]string)                                                   {}
 func (*left) AdmitScanned(context.Context, *sink.Recovery, map[sink.Partition]int64) {}
 
 func (l *left) ClusterID(context.Context) (string, error) {

@@ -12,7 +12,6 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/initcmd"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/debezium/start"
 )
 
 // New returns the command "walpost config".
@@ -40,10 +39,7 @@ func newConfigPrintCommand(a *command.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.IsPublicationUndecided(cfg) { // this command does not connect
-				a.Note(a.Textf("postgres.publication is %s instead if that publication exists, or if neither %s nor the slot does; %q shows the one in use",
-					start.OwnPublication(cfg.Postgres.Slot), cfg.Postgres.Publication, walpost.Status))
-			}
+			a.NoteUndecidedPublication(cfg)
 			return printConfig(a, cfg)
 		},
 	}
