@@ -39,6 +39,7 @@ func newConfigPrintCommand(a *command.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			a.NoteUndecidedPublication(cfg)
 			return printConfig(a, cfg)
 		},
 	}

@@ -1,6 +1,7 @@
 """The calls of the consumer's SQL functions, which hold all rules. See docs/reference/consumer-sql.md."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -79,6 +80,19 @@ class Functions:
     def probe(self) -> None:
         """Fail if a handler has caught a statement's error, or has violated a deferred constraint."""
         self.database.query("set constraints all immediate; set constraints all deferred")
+
+    @contextmanager
+    def keeping_transaction(self) -> Iterator[None]:
+        """Fail if the block commits or rolls back.
+
+        PostgreSQL evaluates a held cursor at the commit, which then fails. After a rollback, the cursor is missing.
+        """
+        cursor = '"a handler must not roll back"'
+        self.database.query(
+            f"declare {cursor} cursor with hold for select current_setting('a handler must not commit')"
+        )
+        yield
+        self.database.query(f"close {cursor}")
 
     def sweep(self) -> None:
         arguments = [self._settings.group, self._settings.sweep_keep]
