@@ -347,12 +347,6 @@ func (r *Selected) released(ctx context.Context) error {
 	})
 }
 
-// The bounds of the pause between two counts of the remaining events.
-const (
-	minCountPause = 200 * time.Millisecond
-	maxCountPause = 5 * time.Second
-)
-
 // waitUntilNone calls look until nothing is left, or for --wait nothing has moved. Each call reads the whole quarantine,
 // so a slow one is repeated less often.
 func (r *Selected) waitUntilNone(ctx context.Context, look func() (left int64, err error)) error {
@@ -369,7 +363,7 @@ func (r *Selected) waitUntilNone(ctx context.Context, look func() (left int64, e
 		if time.Since(moved) > r.flags.Wait {
 			return command.NotDone(fmt.Sprintf("%s still not retried after %s", words.Plural(left, "event"), r.flags.Wait), r.RelayStall(ctx), "if no relay is running, add --offline; ")
 		}
-		if err := retry.Wait(ctx, min(max(20*time.Since(began), minCountPause), maxCountPause)); err != nil {
+		if err := retry.Wait(ctx, retry.PollPause(time.Since(began), 200*time.Millisecond)); err != nil {
 			return err
 		}
 	}

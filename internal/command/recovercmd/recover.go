@@ -481,8 +481,6 @@ func (r *recovering) replaceSlot(ctx context.Context, onlySlot bool) error {
 func (r *recovering) await(ctx context.Context) (string, error) {
 	deadline := time.NewTimer(r.flags.Wait)
 	defer deadline.Stop()
-	tick := time.NewTicker(500 * time.Millisecond)
-	defer tick.Stop()
 	p := cli.NewProgress(r.Stderr, nil)
 	defer p.End()
 	var held error
@@ -490,7 +488,9 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 		r.relayed = time.Now()
 	}
 	for asked := time.Now(); ; {
+		began := time.Now()
 		said, done, err := r.progress(ctx, p)
+		pause := retry.PollPause(time.Since(began), 500*time.Millisecond) // reading a gap is slow if it has many tables
 		if done {
 			r.awaitStream(ctx, p)
 			r.awaitWaiting(ctx, p)
@@ -506,7 +506,7 @@ func (r *recovering) await(ctx context.Context) (string, error) {
 		}
 		p.Note(said)
 		select {
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return "", context.Cause(ctx)
 		case <-deadline.C:
