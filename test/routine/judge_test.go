@@ -22,10 +22,9 @@ const patience = 90 * time.Second
 // judge fails the test unless the installation works without an operator. It stops the load.
 // repeats is the operation's field of that name.
 func (in *installation) judge(t *testing.T, load *load, repeats string) {
-	awaitCleanup := in.watchCleanup(t)
 	in.awaitTwoChecks(t)
 	in.awaitComparisons(t)
-	awaitCleanup()
+	in.awaitCleanup(t)
 
 	load.stop()
 	in.awaitEvents(t)
@@ -98,27 +97,25 @@ func (in *installation) readyStatus(ctx context.Context) (admin.Status, error) {
 	return status, err
 }
 
-// watchCleanup writes expired rows. The function that it returns waits until cleanup has deleted those and all earlier
-// expired rows, and checks that it has deleted no others.
-func (in *installation) watchCleanup(t *testing.T) (awaitCleanup func()) {
+// awaitCleanup writes expired rows, and waits until cleanup has deleted those and all earlier expired rows. It then checks
+// that cleanup has deleted no others.
+func (in *installation) awaitCleanup(t *testing.T) {
 	if !in.setup.retention {
-		return func() {}
+		return
 	}
 	sql(`select emit(`+expiredTime+`)`)(t, in)
 	newest := queryValue[int64](t, in, `select last_value from outbox_events_seq_seq`)
 	leftSQL := fmt.Sprintf(`select array(select distinct tableoid::regclass::text from outbox_events
 		where created_at < now() - interval '30 days' and seq <= %d)`, newest)
-	const lostSQL = `select (select sum(kept) from orders) - count(*) from outbox_events where created_at > now() - ` + keptAge
-	return func() {
-		await(t, "cleanup", func(context.Context) error {
-			if tables := queryValue[[]string](t, in, leftSQL); len(tables) > 0 {
-				return fmt.Errorf("expired rows are left in %v", tables)
-			}
-			return nil
-		})
-		if lost := queryValue[int](t, in, lostSQL); lost != 0 {
-			t.Errorf("%d rows were deleted before they expired", lost)
+	await(t, "cleanup", func(context.Context) error {
+		if tables := queryValue[[]string](t, in, leftSQL); len(tables) > 0 {
+			return fmt.Errorf("expired rows are left in %v", tables)
 		}
+		return nil
+	})
+	const lostSQL = `select (select sum(kept) from orders) - count(*) from outbox_events where created_at > now() - ` + keptAge
+	if lost := queryValue[int](t, in, lostSQL); lost != 0 {
+		t.Errorf("%d rows were deleted before they expired", lost)
 	}
 }
 
