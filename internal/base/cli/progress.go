@@ -95,7 +95,7 @@ func (p *Progress) print(text string) {
 		PrintNote(p.w, text)
 		return
 	}
-	fmt.Fprint(p.line, eraseLine)
+	_, _ = fmt.Fprint(p.line, eraseLine)
 	fmt.Fprint(p.w, text)
 	p.open = true
 }
@@ -113,7 +113,7 @@ func (p *Progress) Note(text string) {
 // End leaves the line.
 func (p *Progress) End() {
 	if p.open {
-		fmt.Fprint(p.line, eraseLine)
+		_, _ = fmt.Fprint(p.line, eraseLine)
 		p.open = false
 	}
 }

@@ -42,7 +42,7 @@ func RetentionWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 		_, noTime, _ := mapping.RetentionTime(ctx, conn, cfg, def)
 		for _, refused := range []*pg.Error{noCondition, noTime} {
 			if refused != nil {
-				list = append(list, &slot.Error{Kind: slot.ErrTable, Text: "no row of " + def.Table.String() + " can be deleted: " + refused.Text, Fix: refused.Remedy()})
+				list = append(list, &slot.Error{Kind: slot.ErrTable, Text: "no row of " + def.String() + " can be deleted: " + refused.Text, Fix: refused.Remedy()})
 			}
 		}
 	}

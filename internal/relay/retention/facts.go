@@ -61,7 +61,7 @@ func (f *sweepFacts) publishersOf(ctx context.Context, def *slot.Definition) (li
 		f.readAt = time.Now()
 		f.marks = make(map[string]*markFacts)
 	}
-	return f.publishers.Of(def.OID, def.Table.String()), nil
+	return f.publishers.Of(def.OID, def.String()), nil
 }
 
 // markOf returns the mark of a relay that publishersOf has just returned. It checks the publication for all tables

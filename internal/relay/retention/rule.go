@@ -91,7 +91,7 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 	if err != nil {
 		return r, err
 	}
-	gaps, err := checkpoint.GapsOfTable(ctx, s.Conn, t.Def.OID, t.Def.Table.String())
+	gaps, err := checkpoint.GapsOfTable(ctx, s.Conn, t.Def.OID, t.Def.String())
 	if err != nil {
 		return r, err
 	}
