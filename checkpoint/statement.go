@@ -28,6 +28,7 @@ var sqlFiles embed.FS
 var expressions = map[string]any{
 	"Current":                     func() string { return Current },
 	"DeletedTopicsSQL":            func() string { return DeletedTopicsSQL },
+	"KeepOrigin":                  func() string { return keepOriginSQL },
 	"Leased":                      func() string { return Leased },
 	"pg.AdvisoryLock":             func() string { return pg.AdvisoryLock },
 	"pg.NeverTruncated":           pg.NeverTruncated,
@@ -66,6 +67,10 @@ var expressions = map[string]any{
 	"stored.WithNotTried":         stored.WithNotTriedSQL,
 	"stored.VoidsDeclaration":     stored.VoidsDeclarationSQL,
 }
+
+// keepOriginSQL is the assignment that every update of walpost.checkpoint needs, unless it declares the row original.
+// An original row stays original, and the origin of a row from a dump becomes unknown.
+const keepOriginSQL = "written_by = case when checkpoint.written_by::xid = checkpoint.xmin then pg_current_xact_id() end"
 
 // feature is the condition of an {{if}} placeholder. A statement has all features unless it is told otherwise.
 type feature string

@@ -43,7 +43,7 @@ on conflict (slot) do update set owner = excluded.owner, epoch = checkpoint.epoc
        timeline = coalesce(nullif(checkpoint.timeline, 0), excluded.timeline),
        kafka_cluster = coalesce(nullif(checkpoint.kafka_cluster, ''), excluded.kafka_cluster),
        ahead = excluded.ahead, ahead_epoch = checkpoint.epoch + 1,
-       written_by = case when checkpoint.written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+       {{KeepOrigin()}}
  where (@after::bigint < 0 or checkpoint.epoch = @after::bigint)
    and (@cleaned::boolean or not exists (
          select from walpost.checkpoint c where slot = @slot
@@ -95,7 +95,7 @@ select count(*) > 0 as saved, coalesce(bool_or(shift_due), false) as shift_due f
 -- saveCursorProgress follows save in a polling relay, and takes published_before from the cursor. A cursor's positions are
 -- not LSNs, so next_lsn gets a value that save ignores.
 update walpost.checkpoint set published_before = pg_snapshot_xmin(p.done_snapshot), next_lsn = 'FFFFFFFF/FFFFFFFF',
-       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+       {{KeepOrigin()}}
   from walpost.poll_cursor p where checkpoint.slot = @slot and checkpoint.epoch = @epoch and p.source = @slot;
 
 -- name: shiftOffsets
@@ -111,7 +111,7 @@ update walpost.checkpoint_offset o set older_offset = newer_offset, newer_offset
 -- name: saveInVain
 -- saveInVain stores what the relay found missing in Kafka.
 with claim as (
-  update walpost.checkpoint set in_vain = @entries, written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+  update walpost.checkpoint set in_vain = @entries, {{KeepOrigin()}}
    where slot = @slot and epoch = @epoch returning slot)
 select count(*) from claim;
 
@@ -119,7 +119,7 @@ select count(*) from claim;
 -- saveAdvance stores the gap that an external advance of the slot would leave, or clears it if @gap is null. The evidence
 -- of deletions is copied the first time only, because the checkpoint moves on while the relay investigates.
 with claim as (
-  update walpost.checkpoint set written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end,
+  update walpost.checkpoint set {{KeepOrigin()}},
          advanced = jsonb_build_object('recent', recent, 'deleted', deleted, 'counted_in', counted_in, 'parts', parts)
                  || coalesce(case when written_by is null or written_by::xid = checkpoint.xmin then advanced end, '{}') || @gap::text::jsonb
    where slot = @slot and epoch = @epoch returning slot)

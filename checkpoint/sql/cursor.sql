@@ -74,5 +74,5 @@ noted as (
   select slot, lsn, begins, 'slot_moved', 'the cursor was recreated, and skips the events that were pending for the old one' || last, tables, published_before
     from anew where mark_column = '')
 update walpost.checkpoint set lsn = anew.begins, publication = case when anew.from_dump and anew.mark_column = '' then '' else publication end,
-       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+       {{KeepOrigin()}}
   from anew where checkpoint.slot = anew.slot and checkpoint.lsn > '0/0';

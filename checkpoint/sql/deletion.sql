@@ -51,7 +51,7 @@ select coalesce(sum(pg_stat_get_tuples_deleted(relid)), 0)::bigint from tree;
 -- beginCounting stores the period of the statistics in a checkpoint that beginCheckpoint has not written. Without it, the first
 -- count could not rule out a reset.
 update walpost.checkpoint set counted_in = {{stored.StatsPeriod({{if wal_file}}pg_walfile_name(pg_current_wal_insert_lsn()){{else}}null::text{{end}})}},
-       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+       {{KeepOrigin()}}
  where slot = @slot and counted_in = '' and lsn = '0/0' and published_before is null;
 
 -- name: saveDeletions
@@ -63,7 +63,7 @@ update walpost.checkpoint set deleted = @rows, counted_in = @period,
                        where not exists (select from {{stored.Recent(@newest::text[])}} newer where newer.row_table = kept.row_table)
                          and kept.entry <> all ({{stored.CountedTables(recent)}})) || @counted::text[] || @newest::text[],
        parts = @parts::jsonb, dropped = dropped or {{stored.PartitionsExcept(parts, @parts::jsonb)}} is not null,
-       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+       {{KeepOrigin()}}
  where slot = @slot and epoch = @epoch
    {{if wal_file}}and ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::integer = timeline{{end}}
    and ((deleted, counted_in, parts) is distinct from (@rows, @period, @parts::jsonb) or @newest::text[] <> '{}'
@@ -72,7 +72,7 @@ update walpost.checkpoint set deleted = @rows, counted_in = @period,
 -- name: addPartitions
 -- addPartitions appends the partitions that the checkpoint lacks.
 update walpost.checkpoint set parts = parts || {{stored.PartitionsExcept(@parts::jsonb, parts)}},
-       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+       {{KeepOrigin()}}
  where slot = @slot and epoch = @epoch and {{stored.PartitionsExcept(@parts::jsonb, parts)}} is not null;
 
 -- name: markGapsWithDeletions
@@ -84,7 +84,7 @@ update walpost.gap set deletes = true where slot = @slot and closed_at is null a
 -- markForeignDeletion records that a deletion by others was counted. The column deletes cannot show that, because a reset of
 -- the statistics sets it too.
 update walpost.checkpoint set recent = recent || {{stored.ForeignDeletion()}},
-       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+       {{KeepOrigin()}}
  where slot = @slot and epoch = @epoch and {{stored.ForeignDeletion()}} <> all (recent);
 
 -- name: readDeletionEvidence

@@ -78,7 +78,7 @@ select @slot, @from::pg_lsn, @to::pg_lsn, @reason, @detail, published_before, co
 -- checkpoint forgets that deletion. Otherwise one erased row would void the declaration for ever.
 with renewed as (
   update walpost.checkpoint set recent = array_remove(recent, {{stored.ForeignDeletion()}}),
-         written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+         {{KeepOrigin()}}
    where slot = @slot and (select bool_and(id = @id and {{stored.VoidsDeclaration(problem)}}) from walpost.gap where slot = @slot and closed_at is null))
 update walpost.gap set closed_at = now(), closed_by = session_user, closed_because = @because where slot = @slot and id = @id and closed_at is null;
 

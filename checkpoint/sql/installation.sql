@@ -2,18 +2,18 @@
 -- inheritInstallation copies what other slots know of this database to an unused slot, so that another slot name does not
 -- turn a clone into the original.
 update walpost.checkpoint set installation = known.installation, in_doubt = known.in_doubt,
-       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+       {{KeepOrigin()}}
   from (select installation, in_doubt from walpost.checkpoint where slot <> @slot order by installation desc, in_doubt desc limit 1) known
  where slot = @slot and epoch = 0 and checkpoint.installation = '' and known.installation || known.in_doubt <> '';
 
 -- name: markInDoubt
 -- markInDoubt records why this database may be a clone.
-update walpost.checkpoint set in_doubt = @why, written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+update walpost.checkpoint set in_doubt = @why, {{KeepOrigin()}}
  where slot = @slot;
 
 -- name: markOriginal
 -- markOriginal clears that doubt for all slots.
-update walpost.checkpoint set in_doubt = '', written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+update walpost.checkpoint set in_doubt = '', {{KeepOrigin()}}
  where in_doubt <> '';
 
 -- name: markClone
@@ -52,7 +52,7 @@ update walpost.quarantine q set commit_lsn = '0/0', ordinal = id from foreign_sl
 -- name: saveCompareTo
 -- saveCompareTo records that Kafka has yet to be compared with the database, or clears that if @lsn is null.
 with claim as (
-  update walpost.checkpoint set compare_to = @lsn::pg_lsn, written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+  update walpost.checkpoint set compare_to = @lsn::pg_lsn, {{KeepOrigin()}}
    where slot = @slot and epoch = @epoch returning slot)
 select count(*) from claim;
 

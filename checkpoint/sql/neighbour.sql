@@ -102,7 +102,7 @@ with later as (
    where c.slot <> @slot and c.saved_at > ours.saved_at and c.lsn > '0/0' and c.kafka_cluster = ours.kafka_cluster
      and exists (select from {{stored.Tables(c.tables)}} t where t.oid::bigint = any (@oids::bigint[]) or t.name = any (@names::text[]))),
 any_producer as (
-  update walpost.checkpoint set producers = '{}', written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+  update walpost.checkpoint set producers = '{}', {{KeepOrigin()}}
    where slot = @slot and exists (select from later))
 insert into walpost.checkpoint_offset (slot, topic, partition, log_offset, older_offset, newer_offset, first_offset)
 select @slot, topic, partition, first, first, first, first

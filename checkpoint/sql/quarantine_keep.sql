@@ -3,7 +3,7 @@
 -- now is stored as that record. Only events that are being released change, because a restored database can give their ids to others.
 with claim as (
   update walpost.checkpoint set releasing = array(select unnest(releasing) except select unnest(@ids::bigint[])),
-         written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+         {{KeepOrigin()}}
    where slot = @slot and epoch = @epoch returning slot),
 given as (
   select generate_series(1, cardinality(@ids::bigint[])) as n, unnest(@ids::bigint[]) as id, unnest(@state::text[]) as state,

@@ -42,7 +42,7 @@ sizes (n, bytes) as (
     from sizes, oldest where n < least(cardinality(ids), @limit) and bytes < @bytes),
 marked as (
   update walpost.checkpoint set releasing = (select ids[1:(select max(n) from sizes where n <= 1 or bytes <= @bytes)] from oldest),
-         written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+         {{KeepOrigin()}}
    where slot = @slot and epoch = @epoch
      -- Any role can take an advisory lock, so one that cannot change the quarantine is ignored.
      and (pg_try_advisory_xact_lock(hashtextextended(@lock::text, 0)) or not exists (
@@ -90,7 +90,7 @@ select exists (select from walpost.quarantine q, walpost.checkpoint c
 with marked as (select unnest(releasing) as id from walpost.checkpoint where slot = @slot and epoch = @epoch),
 claim as (
   update walpost.checkpoint set releasing = array(select unnest(releasing) except select unnest(@ids::bigint[])),
-         written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+         {{KeepOrigin()}}
    where slot = @slot and epoch = @epoch returning slot, lsn),
 published as (
   select q.id, q.state = 'topic' and q.resolved_by is null and q.commit_lsn > '0/0' and q.commit_lsn < claim.lsn
@@ -119,7 +119,7 @@ update walpost.quarantine set state = 'published', retry_at = null, resolved_at 
 -- follow. The delay doubles with each attempt, up to 12 times @seconds, so that many failing events do not starve the others.
 with claim as (
   update walpost.checkpoint set releasing = array(select unnest(releasing) except select unnest(@ids::bigint[])),
-         written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+         {{KeepOrigin()}}
    where slot = @slot and epoch = @epoch returning slot)
 update walpost.quarantine q set
        retry_at = case when @seconds::float8 >= 0 then now() + @seconds::float8 * least(2 ^ (least(attempts, 9) - 1), 12) * interval '1 second' end,
@@ -134,7 +134,7 @@ update walpost.quarantine q set
 -- others wait for. Events that wait for a partition get no time: they are retried when it is back.
 with claim as (
   update walpost.checkpoint set releasing = array(select unnest(releasing) except select unnest(@ids::bigint[])),
-         written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+         {{KeepOrigin()}}
    where slot = @slot and epoch = @epoch returning slot)
 update walpost.quarantine q set attempts = attempts + 1,
        state = case when id = @head then 'refused' else state end, reason = case when id = @head then 'partition_unavailable' else reason end,
@@ -161,7 +161,7 @@ select exists (select from walpost.checkpoint where slot = @slot and epoch = @ep
 
 -- name: clearReleasing
 -- clearReleasing abandons a release. Its events are due as before.
-update walpost.checkpoint set releasing = '{}', written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+update walpost.checkpoint set releasing = '{}', {{KeepOrigin()}}
  where slot = @slot and epoch = @epoch and releasing <> '{}';
 
 -- name: scheduleUnblocked

@@ -38,18 +38,18 @@ update walpost.checkpoint set lsn = @lsn::pg_lsn, system_identifier = coalesce(n
        publication = case when @system_id not in ('', system_identifier) or written_by::xid <> checkpoint.xmin then '' else publication end,
        tables = case when written_by::xid <> checkpoint.xmin then '{}' else tables end,
        parts = case when written_by::xid <> checkpoint.xmin then null else parts end,
-       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+       {{KeepOrigin()}}
  where slot = @slot;
 
 -- name: moveAfterOtherTool
 -- moveAfterOtherTool moves the checkpoint to where another tool left the slot. Without producers, the deduplication scan
 -- recognizes that tool's records by their content.
-update walpost.checkpoint set lsn = @lsn::pg_lsn, producers = '{}', written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+update walpost.checkpoint set lsn = @lsn::pg_lsn, producers = '{}', {{KeepOrigin()}}
  where slot = @slot and lsn <= @lsn::pg_lsn;
 
 -- name: skipWAL
 -- skipWAL moves the checkpoint to where an operator or the guard is about to advance or drop the slot.
-update walpost.checkpoint set written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end,
+update walpost.checkpoint set {{KeepOrigin()}},
        lsn = case when lsn = '0/0' then lsn else greatest(lsn, @to::pg_lsn) end,
        next_lsn = case when lsn = '0/0' then greatest(next_lsn, @to::pg_lsn) else next_lsn end,
        published_before = case when @before <> '' then greatest(published_before, nullif(@before, '')::xid8)
@@ -61,14 +61,14 @@ update walpost.checkpoint set written_by = case when written_by::xid = checkpoin
 -- name: saveFirstPublication
 -- saveFirstPublication stores the publication's fingerprint and its tables' partitions, unless a fingerprint is stored.
 update walpost.checkpoint set publication = @mark, parts = coalesce(parts, {{stored.Partitions(select t.oid from {{stored.MarkTables(@mark)}} t)}}),
-       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+       {{KeepOrigin()}}
  where slot = @slot and coalesce(publication, '') = '';
 
 -- name: addUnpublishedTables
 -- addUnpublishedTables appends to the fingerprint's list of unpublished tables. It needs no claim, because a stalled relay
 -- may have none.
 update walpost.checkpoint set publication = {{stored.MarkWithUnpublished(publication, @list::text::jsonb)}},
-       written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+       {{KeepOrigin()}}
  where slot = @slot and publication <> '' and not {{stored.MarkHasUnpublished(publication, @list::text::jsonb)}};
 
 -- name: readPublication
@@ -89,14 +89,14 @@ select coalesce(c.snapshot, 'none') as state,
 
 -- name: saveSnapshot
 -- saveSnapshot stores that state.
-update walpost.checkpoint set snapshot = @snapshot, written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+update walpost.checkpoint set snapshot = @snapshot, {{KeepOrigin()}}
  where slot = @slot;
 
 -- name: saveSnapshotProgress
 -- saveSnapshotProgress stores how far the snapshot is, or clears that if @document is empty.
 with claim as (
   update walpost.checkpoint set snapshot_progress = nullif(@document::text, '')::jsonb,
-         written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+         {{KeepOrigin()}}
    where slot = @slot and epoch = @epoch returning slot)
 select count(*) from claim;
 
@@ -105,7 +105,7 @@ select count(*) from claim;
 insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, snapshot, database_id)
 values (@slot, '', 0, '0/0', '', 'undecided',
         coalesce((select max(database_id) from walpost.checkpoint having max(database_id) <> ''), left(md5(gen_random_uuid()::text), 12)))
-on conflict (slot) do update set snapshot = 'undecided', written_by = case when checkpoint.written_by::xid = checkpoint.xmin then pg_current_xact_id() end
+on conflict (slot) do update set snapshot = 'undecided', {{KeepOrigin()}}
  where checkpoint.snapshot = 'none';
 
 -- name: markSnapshotOwed
@@ -113,4 +113,4 @@ on conflict (slot) do update set snapshot = 'undecided', written_by = case when 
 insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, snapshot, database_id)
 values (@slot, @system_id, 0, '0/0', '', 'begun',
         coalesce((select max(database_id) from walpost.checkpoint having max(database_id) <> ''), left(md5(gen_random_uuid()::text), 12)))
-on conflict (slot) do update set snapshot = 'begun', written_by = case when checkpoint.written_by::xid = checkpoint.xmin then pg_current_xact_id() end;
+on conflict (slot) do update set snapshot = 'begun', {{KeepOrigin()}};

@@ -1,6 +1,6 @@
 -- name: saveTemplate
 -- saveTemplate stores the topic template if it has changed, and returns the new value. A change before the first event leaves no history.
-update walpost.checkpoint set written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() end,
+update walpost.checkpoint set {{KeepOrigin()}},
        topic = case when lsn = '0/0' or topic = '{}' then array[@template::text]
                     else array[@template::text, topic[1], to_char(now() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"')] end
  where slot = @slot and topic[1] is distinct from @template::text
