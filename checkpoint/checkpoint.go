@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
@@ -23,6 +22,9 @@ type Partition = codec.Partition
 // Producer is a Kafka producer id with its epoch.
 type Producer = codec.Producer
 
+// Write identifies a record in a partition.
+type Write = codec.Write
+
 // Checkpoint is what a relay leaves for its successor. sql/schema/relay.sql describes the columns behind it.
 type Checkpoint struct {
 	SystemID     string
@@ -32,6 +34,11 @@ type Checkpoint struct {
 	// Offsets has every partition that the slot's relays may have written to. Their records below these offsets are
 	// at or below LSN.
 	Offsets map[Partition]int64
+	// Writes has the last own record below an offset of Offsets, where that is known.
+	Writes map[Partition]Write
+	// Exact reports that no event before LSN has a record at or after Offsets, and that the slot has passed no event after
+	// LSN. A loaded value is that of ExactEpoch; see IsExactIn. A Save without an LSN keeps the stored value if Exact is set.
+	Exact bool
 	// Foreign are partitions without events of this slot, whose offsets Save deletes. None may be in Offsets.
 	Foreign []Partition
 	// Older are offsets that precede all records of the transactions from PublishedBefore on. Only Load sets them.
@@ -72,6 +79,8 @@ type Checkpoint struct {
 	WentBack bool
 	// Epoch is the number of claims. It is zero if no relay has used the slot.
 	Epoch int64
+	// ExactEpoch is the epoch of the last relay that has stored Exact, or zero.
+	ExactEpoch int64
 	// Gaps are the open gaps.
 	Gaps []Gap
 	// Original reports that the checkpoint is known not to come from a dump. The database may have been upgraded or
@@ -91,11 +100,30 @@ type Checkpoint struct {
 	CompareTo pglogrepl.LSN
 	// Advanced is set while a relay checks whether something else advanced the slot. See Store.NoteAdvanced.
 	Advanced *Gap
-	// Snapshot is the result of Store.Snapshot. It is empty in a checkpoint from the tables of version 1.
+	// Snapshot is the result of Store.Snapshot.
 	Snapshot Snapshot
 	// SnapshotProgress is the document of Store.NoteSnapshotProgress, or empty.
 	SnapshotProgress string
 }
+
+// Position returns LSN, or zero if c is nil.
+func (c *Checkpoint) Position() pglogrepl.LSN {
+	if c == nil {
+		return 0
+	}
+	return c.LSN
+}
+
+// Claims returns Epoch, or zero if c is nil.
+func (c *Checkpoint) Claims() int64 {
+	if c == nil {
+		return 0
+	}
+	return c.Epoch
+}
+
+// IsExactIn reports whether the relay with this epoch has left exact offsets. c may be nil.
+func (c *Checkpoint) IsExactIn(epoch int64) bool { return c != nil && c.Exact && c.ExactEpoch == epoch }
 
 // Known reports whether the slot has existed, so that events may be missing if it is gone. c may be nil.
 func (c *Checkpoint) Known() bool { return c != nil && (c.LSN > 0 || c.PublishedBefore != "") }
@@ -120,6 +148,7 @@ type offsetRow struct {
 	Partition
 	LogOffset, OlderOffset int64
 	TopicID                stored.TopicID
+	Write                  []int64 // the offset and the producer id, or nil
 }
 
 // Read returns the checkpoint of a slot, or nil if there is none.
@@ -130,12 +159,12 @@ func Read(ctx context.Context, conn *pgx.Conn, slot string) (*Checkpoint, error)
 // readAfter is Read with statements that precede it in the same round trip.
 func readAfter(ctx context.Context, conn *pgx.Conn, slot string, before ...query) (*Checkpoint, error) {
 	var row *checkpointRow
-	read := func(checkpoint query) error {
+	read := func() error {
 		var b pg.Batch
 		for _, q := range before {
 			b.Add(q.sql(), []any{q.args}, []any{nil}, nil)
 		}
-		queue(&b, checkpoint, func(r *checkpointRow) error {
+		queue(&b, bind("loadCheckpoint", args{"slot": slot}), func(r *checkpointRow) error {
 			row, r.Offsets, r.Older = r, map[Partition]int64{}, map[Partition]int64{}
 			return nil
 		})
@@ -147,14 +176,10 @@ func readAfter(ctx context.Context, conn *pgx.Conn, slot string, before ...query
 		})
 		return classify(b.Run(ctx, conn))
 	}
-	version1 := bind("loadCheckpointVersion1", args{"slot": slot})
-	err := pg.Savepoint(ctx, conn, func() error { return read(bind("loadCheckpoint", args{"slot": slot})) })
-	switch {
-	case pg.SQLState(err) == pgerrcode.UndefinedColumn:
-		// Only a missing column means version 1. If a missing privilege on walpost.gap did, open gaps would go unnoticed.
-		err = read(version1)
-	case row == nil && errors.Is(err, ErrNoStore):
-		if _, absent := one[checkpointRow](ctx, conn, version1); errors.Is(absent, pgx.ErrNoRows) {
+	err := pg.Savepoint(ctx, conn, read)
+	if row == nil && errors.Is(err, ErrNoStore) {
+		exists, unreadable := one[bool](ctx, conn, bind("checkpointExists", args{"slot": slot}))
+		if unreadable == nil && !exists {
 			err = nil // without a checkpoint, the other tables do not matter
 		}
 	}
@@ -169,6 +194,12 @@ func readAfter(ctx context.Context, conn *pgx.Conn, slot string, before ...query
 
 func (c *Checkpoint) addOffset(o *offsetRow) {
 	c.Offsets[o.Partition], c.Older[o.Partition] = o.LogOffset, o.OlderOffset
+	if len(o.Write) == 2 {
+		if c.Writes == nil {
+			c.Writes = make(map[Partition]Write)
+		}
+		c.Writes[o.Partition] = Write{Offset: o.Write[0], ProducerID: o.Write[1]}
+	}
 	if id, ok := o.TopicID.In(c.KafkaCluster); ok {
 		if c.TopicIDs == nil {
 			c.TopicIDs = make(map[string]string)
@@ -226,9 +257,10 @@ const AnyEpoch int64 = -1
 // checkpoint has another epoch, it changes nothing and returns ErrTakenOver.
 func (s *Store) ClaimAfter(ctx context.Context, epoch int64, of Checkpoint, owner string) (*Checkpoint, error) {
 	type result struct {
-		Epoch  int64
-		Unused bool
-		Server string
+		Epoch    int64
+		Unused   bool
+		Server   string
+		HasExact bool
 	}
 	return fetch(ctx, s, "claim checkpoint", func(ctx context.Context, conn *pgx.Conn) (*Checkpoint, error) {
 		if err := failpoint.Fail("checkpoint.before-claim"); err != nil {
@@ -257,6 +289,7 @@ func (s *Store) ClaimAfter(ctx context.Context, epoch int64, of Checkpoint, owne
 			return nil, err
 		}
 		s.epoch, s.owner, s.claimedOn = claimed.Epoch, owner, claimed.Server
+		s.hasExact = claimed.HasExact
 		if err := failpoint.Fail("checkpoint.after-claim"); err != nil {
 			return nil, err
 		}
@@ -313,7 +346,7 @@ func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
 		if err != nil {
 			return err
 		}
-		result, err := one[struct{ Saved, ShiftDue bool }](ctx, conn, s.bind("save", args{
+		values := args{
 			"system_id": c.SystemID, "timeline": c.Timeline, "lsn": lsn.String(), "kafka_cluster": c.KafkaCluster, "fresh": fresh,
 			"publication": c.Publication, "tables": c.Tables, "ahead": c.Ahead, "recent": c.Recent, "unpublished": unpublished,
 			"fresh_position":     fresh && !c.OnlyKafkaChanged,
@@ -323,13 +356,20 @@ func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
 			"offsets":            column(offsets, func(o *partitionOffset) int64 { return o.Offset }),
 			"foreign_topics":     column(c.Foreign, func(p *Partition) string { return p.Topic }),
 			"foreign_partitions": column(c.Foreign, func(p *Partition) int32 { return p.Number }),
-		}))
+		}
+		if s.hasExact {
+			values["exact"] = c.Exact && lsn == c.LSN && !s.released
+			values["write_offsets"] = column(offsets, func(o *partitionOffset) int64 { return c.writeIn(o.Partition).Offset })
+			values["write_producers"] = column(offsets, func(o *partitionOffset) int64 { return c.writeIn(o.Partition).ProducerID })
+		}
+		result, err := one[struct{ Saved, ShiftDue bool }](ctx, conn, s.bind("save", values))
 		if err != nil {
 			return err
 		}
 		if !result.Saved {
 			return s.claimError(ctx, conn)
 		}
+		s.released = false
 		if s.polls { // in the same transaction, since a polling relay's connection counts as pooled
 			if err := s.bind("saveCursorProgress", nil).exec(ctx, conn); err != nil {
 				return err
@@ -342,6 +382,15 @@ func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
 		}
 		return failpoint.Fail("checkpoint.after-save")
 	})
+}
+
+// writeIn returns a partition's last write. Its offset is negative if none is known.
+func (c *Checkpoint) writeIn(p Partition) Write {
+	write, known := c.Writes[p]
+	if !known {
+		write.Offset = -1
+	}
+	return write
 }
 
 // checkPosition returns the position that Save may store on conn's server: mark, or zero to keep the stored one.

@@ -221,8 +221,8 @@ func TestStoreOfVersion1(t *testing.T) {
 		t.Errorf("claim: %v", err)
 	}
 	want := at(0x100, 0, 10)
-	if diff := cmp.Diff(&want, load(t, s)); diff != "" {
-		t.Errorf("before (-want +got):\n%s", diff)
+	if _, err := s.Load(t.Context()); !errors.Is(err, checkpoint.ErrNoStore) {
+		t.Errorf("load: %v", err)
 	}
 	for range 2 {
 		testkit.Exec(t, dsn, checkpoint.Upgrade()...)
@@ -232,8 +232,8 @@ func TestStoreOfVersion1(t *testing.T) {
 	}
 }
 
-// TestI9RightOnTheGaps: a relay that may not read the gaps has no checkpoint, and is told so. Without its history, the
-// checkpoint would be taken for one of version 1, and no gap would be noticed. What the relay can do without
+// TestI9RightOnTheGaps: a relay that may not read the gaps has no checkpoint, and is told so. Otherwise
+// no gap would be noticed. What the relay can do without
 // does not keep it from the checkpoint, also where one transaction has all statements.
 func TestI9RightOnTheGaps(t *testing.T) {
 	t.Parallel()

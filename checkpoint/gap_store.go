@@ -30,7 +30,7 @@ func (s *Store) NoteGap(ctx context.Context, g Gap) error {
 		if err != nil || len(g.Lost) == 0 {
 			return err
 		}
-		// With the old topic ids, the next relay would find the same loss again.
+		// With the old topic ids and last writes, the next relay would find the same loss again.
 		topics := column(offsetList(g.Lost), func(o *partitionOffset) string { return o.Topic })
 		return s.bind("forgetTopicIDs", args{"topics": topics}).execIfUsable(ctx, conn)
 	})

@@ -73,6 +73,7 @@ func TestPinnedCheckpoint(t *testing.T) {
 		p.exec("update walpost.checkpoint_offset set older_offset = log_offset - 1 where slot = $1")
 
 		want.Snapshot = checkpoint.SnapshotNone
+		want.ExactEpoch = 41
 		want.Recent, want.Older, want.TopicIDs = nil, offsetMap{ordersPartition: 9, usersPartition: 19}, map[string]string{"orders": "id1"}
 		want.SavedAt, want.Owner, want.Epoch, want.Original, want.DatabaseID, want.Installation = pastDay(2), "relay", 41, true, "database", "installation"
 		want.InDoubt, want.Role, want.InVain, want.CompareTo = "a copy?", p.db.Config().User, []string{"leader", "topic users"}, 0x400

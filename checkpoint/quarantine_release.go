@@ -72,6 +72,7 @@ func (s *Store) HeldKeys(ctx context.Context, topic string) (keys []Group, err e
 func (s *Store) Release(ctx context.Context, groups []Group, limit int) (list []Quarantined, all bool, err error) {
 	r, err := fetch(ctx, s, "release events from quarantine", func(ctx context.Context, conn *pgx.Conn) (release, error) {
 		s.refusedAgain = nil
+		s.released = true
 		return s.release(ctx, conn, groups, limit)
 	})
 	if err == nil && r.held {

@@ -78,6 +78,7 @@ type feature string
 const (
 	featureWAL         feature = "wal"         // positions are LSNs, and not those of a cursor
 	featureWALFile     feature = "wal_file"    // the server allows pg_walfile_name
+	featureExact       feature = "exact"       // the tables have the optional columns for exact offsets
 	featureLedger      feature = "ledger"      // the role can read walpost.cleaned
 	featurePieces      feature = "pieces"      // values are staged in walpost.quarantine_part
 	featureTransaction feature = "transaction" // a transaction is open

@@ -38,7 +38,7 @@ func submatches(pattern *regexp.Regexp, name string) (list []string) {
 
 // variants returns a statement with every combination of its features.
 func variants(t *testing.T, name string) []query {
-	known := []feature{featureWAL, featureWALFile, featureLedger, featurePieces, featureTransaction}
+	known := []feature{featureWAL, featureWALFile, featureExact, featureLedger, featurePieces, featureTransaction}
 	list := []query{{name: name, texts: map[string]string{
 		"table": "walpost.gap", "tables": "walpost.gap", "role": "public", "slot": "'orders'", "comment": "a comment", "statements": "null",
 	}}}
@@ -230,7 +230,9 @@ func TestCurrentRequiresAllButOptionalColumns(t *testing.T) {
 			optional = append(optional, c.Table+"."+c.Name)
 		}
 	}
-	if diff := cmp.Diff([]string{"checkpoint.snapshot_progress"}, optional); diff != "" {
+	slices.Sort(optional)
+	want := []string{"checkpoint.exact_epoch", "checkpoint.exact_lsn", "checkpoint.snapshot_progress", "checkpoint_offset.last_write"}
+	if diff := cmp.Diff(want, optional); diff != "" {
 		t.Errorf("optional columns (-want +got):\n%s", diff)
 	}
 }

@@ -45,6 +45,7 @@ func load(t *testing.T, s *checkpoint.Store) *checkpoint.Checkpoint {
 func plain(c *checkpoint.Checkpoint) *checkpoint.Checkpoint {
 	if c != nil {
 		c.Older, c.Snapshot = nil, ""
+		c.ExactEpoch = 0
 		c.SavedAt, c.Owner, c.Epoch, c.Tables, c.Original, c.Role, c.InVain, c.Unpublished = time.Time{}, "", 0, nil, false, "", nil, nil
 	}
 	return c

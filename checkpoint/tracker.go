@@ -22,7 +22,12 @@ type Tracker struct {
 	free    []uint32
 	live    int
 	pending int
+
+	newest, cut transaction // the newest transaction with events, and the one that was newest at Cut
 }
+
+// transaction locates a transaction in the stream. end is zero until it is sealed.
+type transaction struct{ commit, end pglogrepl.LSN }
 
 type entry struct {
 	prev, next uint32
@@ -57,6 +62,9 @@ func (t *Tracker) Begin(commit pglogrepl.LSN, commitTime time.Time) (tx uint32) 
 	t.entries[last].next = tx
 	t.entries[0].prev = tx
 	t.live++
+	if commit > t.newest.commit {
+		t.newest = transaction{commit: commit}
+	}
 	return tx
 }
 
@@ -76,6 +84,12 @@ func (t *Tracker) Seal(tx uint32, end pglogrepl.LSN) bool {
 	e := t.at(tx)
 	e.sealed = true
 	e.end = max(e.end, end)
+	if e.commit == t.newest.commit {
+		t.newest.end = end
+	}
+	if e.commit == t.cut.commit {
+		t.cut.end = end
+	}
 	return t.settle(tx)
 }
 
@@ -127,6 +141,33 @@ func (t *Tracker) Rewind(lsn pglogrepl.LSN) {
 func (t *Tracker) Mark() pglogrepl.LSN {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.mark
+}
+
+// HasEventsFrom reports whether a transaction with events has committed at or after lsn.
+func (t *Tracker) HasEventsFrom(lsn pglogrepl.LSN) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.newest.commit > 0 && t.newest.commit >= lsn
+}
+
+// Cut chooses the end of the newest transaction with events for CutPosition. It returns that transaction's commit LSN,
+// or zero if there is none.
+func (t *Tracker) Cut() pglogrepl.LSN {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.cut = t.newest
+	return t.cut.commit
+}
+
+// CutPosition returns the position that Cut has chosen, if the mark has passed it and newer events have followed.
+// Otherwise it returns the mark.
+func (t *Tracker) CutPosition() pglogrepl.LSN {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.cut.end > 0 && t.newest.commit > t.cut.commit {
+		return min(t.mark, t.cut.end)
+	}
 	return t.mark
 }
 

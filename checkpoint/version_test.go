@@ -73,7 +73,7 @@ func TestMigrateKeepsOwnerAndPrivileges(t *testing.T) {
 	if got, err := migrate(t, relayDSN); err != nil || got.Version != 1 || got.Check() == nil {
 		t.Errorf("a role that may not even use the schema: %+v, %v", got, err)
 	}
-	if got, err := migrate(t, dsn); err != nil || got.Version != 3 || got.Check() != nil || got.Migration() != "" {
+	if got, err := migrate(t, dsn); err != nil || got.Version != 4 || got.Check() != nil || got.Migration() != "" {
 		t.Fatalf("a superuser: %+v, %v", got, err)
 	}
 	if others := texts(t, db, `select name::text from (select relname, relowner, relnamespace from pg_class union select proname, proowner, pronamespace from pg_proc) o (name, owner, schema)
@@ -120,13 +120,13 @@ func TestMigrateBesideOthers(t *testing.T) {
 	for _, dsn := range []string{dsn, dsn, pg.Pooled(dsn)} {
 		relays.Go(func() {
 			// On a busy machine, one may time out behind another.
-			if got, err := migrate(t, dsn); pg.SQLState(err) != "55P03" && (err != nil || got.Version != 3) {
+			if got, err := migrate(t, dsn); pg.SQLState(err) != "55P03" && (err != nil || got.Version != 4) {
 				t.Errorf("beside other relays: %+v, %v", got, err)
 			}
 		})
 	}
 	relays.Wait()
-	if got, err := checkpoint.ReadSchema(t.Context(), db); err != nil || got.Version != 3 || got.Check() != nil {
+	if got, err := checkpoint.ReadSchema(t.Context(), db); err != nil || got.Version != 4 || got.Check() != nil {
 		t.Errorf("afterwards: %+v, %v", got, err)
 	}
 }
@@ -140,9 +140,9 @@ func TestMigrateAndTheStoredVersion(t *testing.T) {
 		name, change, comment string
 		incomplete            bool
 	}{
-		{"a new installation", "select", "walpost schema version 3", false},
-		{"no version", "comment on table walpost.checkpoint is null", "walpost schema version 3", false},
-		{"no version, and a dropped table", "comment on table walpost.checkpoint is null; drop table walpost.quarantine", "walpost schema version 3", true},
+		{"a new installation", "select", "walpost schema version 4", false},
+		{"no version", "comment on table walpost.checkpoint is null", "walpost schema version 4", false},
+		{"no version, and a dropped table", "comment on table walpost.checkpoint is null; drop table walpost.quarantine", "walpost schema version 4", true},
 		{"a newer version", "comment on table walpost.checkpoint is 'walpost schema version 99'", "walpost schema version 99", false},
 	} {
 		testkit.Exec(t, dsn, c.change)

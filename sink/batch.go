@@ -1,6 +1,10 @@
 package sink
 
-import "github.com/walpost/walpost/internal/kafka/codec"
+import (
+	"math"
+
+	"github.com/walpost/walpost/internal/kafka/codec"
+)
 
 // producer identifies who wrote a batch; the broker refuses repeats and gaps by
 // it (KIP-98).
@@ -28,7 +32,8 @@ type batch struct {
 	from, to int // in the encoder's bytes, with the length in front
 	n        int
 	body     int    // bytes of the bodies
-	newest   uint64 // Tag.Commit of any record
+	oldest   uint64 // the lowest Tag.Commit of its records
+	newest   uint64 // the highest
 	millis   int64  // its newest timestamp, or the time of sending if that is earlier
 	end      cursor
 	runs     []Ack
@@ -39,7 +44,7 @@ type batch struct {
 // records, producer and sequence give the same bytes. A record whose time is before
 // e.late or after e.soon gets e.now instead, and keeps it, unless the application has chosen its time.
 func (e *encoder) encode(c cursor, count, limit int, topic string, p producer, seq int32, runs []Ack) (batch, error) {
-	b := batch{from: len(e.Bytes()), runs: runs[:0]}
+	b := batch{from: len(e.Bytes()), oldest: math.MaxUint64, runs: runs[:0]}
 	e.Begin(limit)
 	for b.n < count {
 		next := c
@@ -51,6 +56,7 @@ func (e *encoder) encode(c cursor, count, limit int, topic string, p producer, s
 		if !e.Add(m.millis, body) {
 			break
 		}
+		b.oldest = min(b.oldest, m.tag.Commit)
 		b.newest = max(b.newest, m.tag.Commit)
 		if last := len(b.runs) - 1; last >= 0 && b.runs[last].Tx == m.tag.Tx {
 			b.runs[last].N++

@@ -9,7 +9,7 @@
 // quarantine; a record that cannot be delivered otherwise holds its partition. Nothing
 // is ever dropped.
 //
-// docs/architecture.md has the invariants I1 to I11 of walpost. How this package keeps
+// docs/architecture.md has the invariants I1 to I13 of walpost. How this package keeps
 // its part of them:
 //
 //   - I2 A partition has several batches in flight only while the broker is known to check their sequence
@@ -21,6 +21,7 @@
 //     these bytes. Only the time may be set again, where a broker would refuse it.
 //   - I11 What is found in Kafka counts as delivered only if a producer of ours wrote
 //     it, or, where the writers are not known, if it has the same content.
+//   - I13 Each lane notes its offset at the position that Cut announces, and Progress says whether the offsets are exact.
 //
 // Records wait in one queue per partition, called a lane (lane.go, queue.go), within one memory limit
 // (buffer.go). obstacle.go decides whether a lane may send. Each broker has senders (sender.go) that

@@ -8,8 +8,8 @@ import "github.com/walpost/walpost/internal/kafka/dedup"
 //
 //   - Every scanned record has come again.
 //   - Kafka lacks more consecutive events than a predecessor can have had in flight. Predecessors submitted the same
-//     stream in the same order, so none got any further. This is the proof after a kill: the slot is then ahead of the
-//     checkpoint, and the records in between never come again.
+//     stream in the same order, so none got any further. This is the proof where the offsets are not exact: some
+//     scanned records then never come again.
 //
 // There is no proof if the scan was incomplete, found lost records or found an event twice, if the relay looks for
 // events that only Kafka has, or if scanned records may come again much later, as those of a snapshot, a backfill or

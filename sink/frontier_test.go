@@ -60,7 +60,7 @@ func TestProgressInABacklog(t *testing.T) {
 			}
 			got := never
 			for n := 1; n <= last && got == never; n++ {
-				if len(r.Progress(uint64(n+1))) > 0 {
+				if len(r.Progress(uint64(n+1)).Grown) > 0 {
 					got = n
 				}
 			}

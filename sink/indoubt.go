@@ -21,6 +21,12 @@ type inDoubt struct {
 	stored    *dedup.Index
 }
 
+// markInDoubt records that Kafka may have stored a record which is being quarantined. The mutex is held.
+func (k *Kafka) markInDoubt(l *lane, r *Record, h *dedup.Hasher) {
+	k.progress.strays[l.at()] = true
+	k.quarantine.markInDoubt(l, r, h, k.progress.registered[l.at()])
+}
+
 // markInDoubt records that r was in a batch that Kafka may have stored at or after the offset from.
 func (q *quarantine) markInDoubt(l *lane, r *Record, h *dedup.Hasher, from int64) {
 	if before := l.doubt; before == nil {

@@ -81,7 +81,7 @@ func (k *Kafka) quarantinePartition(l *lane) bool {
 		}
 		if frozen > 0 {
 			frozen--
-			k.quarantine.markInDoubt(l, r, h, k.progress.registered[Partition{Topic: l.topic.name, Number: l.partition}])
+			k.markInDoubt(l, r, h)
 		}
 		k.quarantine.writer.add(set)
 	})
@@ -120,7 +120,7 @@ func (k *Kafka) quarantineTopic(t *topic, hold *Hold) {
 		k.quarantine.storeQueue(&l.queue, t.name, hold, func(r *Record) {
 			if frozen > 0 { // the last answer was lost: it may be there
 				frozen--
-				k.quarantine.markInDoubt(l, r, h, k.progress.registered[Partition{Topic: l.topic.name, Number: l.partition}])
+				k.markInDoubt(l, r, h)
 			}
 		})
 	}

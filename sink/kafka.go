@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sort"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -98,8 +97,6 @@ type Kafka struct {
 	readBacks chan struct{} // a token announces a lane's new readBack
 	encoding  chan struct{} // limits the senders that encode at once, and so their buffers
 
-	sendUntil atomic.Pointer[time.Time] // see SendUntil; nil without a deadline
-
 	// mu guards the fields below, and all topics, lanes and brokers. Exported methods take it.
 	// A method that needs it, and does not take it, says "The mutex is held". A lane in the state sending
 	// belongs to its sender, which reads its records and its sequence without the mutex.
@@ -131,6 +128,7 @@ type Kafka struct {
 
 	// What this relay needs from its predecessors, and the next one from it.
 	session           session
+	permission        permission
 	progress          progress
 	registrar         registrar
 	readACLs          readACLProbe
@@ -271,6 +269,9 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 	k.mu.Lock()
 	k.quarantine.submitted()
 	k.replay.onSubmit(r.Tag.Commit)
+	if r.Tag.Tx != 0 && !r.content().HasID() {
+		k.progress.withoutID = true
+	}
 	for {
 		q, l := k.queueFor(r)
 		need := q.cost(body)

@@ -48,10 +48,13 @@ type lane struct {
 	leaderChanged time.Time       // when the leader changed, or there was none any more
 	toLeader      *problem.Remedy // what brings a leader back, while there is none
 	replicas      client.Replicas
-	attempts      int        // failed ones in a row
-	batchEnds     []batchEnd // acked batches that Progress has not passed, oldest first
+	attempts      int    // failed ones in a row
+	spans         []span // acknowledged records that Progress has not passed, oldest first
 	hold          *Hold
 }
+
+// at returns the lane's partition.
+func (l *lane) at() Partition { return Partition{Topic: l.topic.name, Number: l.partition} }
 
 type laneState uint8
 
@@ -131,8 +134,10 @@ func (k *Kafka) onBatchAcked(l *lane, b *batch, offset int64) {
 		if k.reporter.stored != nil {
 			k.reporter.report(l, b.n, offset)
 		}
+		k.progress.onAcked(l, b, offset)
+	} else {
+		k.progress.strays[p] = true
 	}
-	k.progress.onAcked(l, end, b.newest)
 	if len(k.unavailable) > 0 {
 		delete(k.unavailable, p)
 	}

@@ -20,8 +20,8 @@ import (
 // Ends are checked at each start, with each acknowledgement and every 30 s. Where others write to the topic,
 // the sink checks that its last batch is still in place. These losses go unnoticed, and only "walpost verify" finds them:
 //
-//   - A partition has grown past its old end again, and the topic id does not show it (unclean election, Kafka before
-//     2.8, a topic first written seconds ago), while no relay ran, or one that may not read the topic.
+//   - A partition has grown past its old end again while no relay ran, and neither the topic id nor the producer id of the
+//     checkpoint's last write shows it, as when the relay may not read the topic.
 //   - The lost records were written only by a "walpost replay" that has ended.
 //   - The relay is killed, or loses PostgreSQL, before it has recorded the loss or the backfill that wrote the records.
 //   - Retention deletes records at once, because the broker's clock is ahead by more than retention.ms.
@@ -50,11 +50,12 @@ type lossDetector struct {
 func (k *Kafka) forgetCluster() {
 	k.predecessorsWrote, k.losses.lost, k.losses.suspects, k.losses.atStart, k.progress.readEnds = false, nil, nil, nil, nil
 	clear(k.progress.registered)
+	k.replay.stale = true
 	k.namedCluster = "" // until the next look
 	for _, t := range k.topics {
 		t.epochs = nil
 		for _, l := range t.lanes {
-			l.written, l.looked, l.shared, l.batchEnds, l.readBack = written{}, written{}, false, nil, nil
+			l.written, l.looked, l.shared, l.spans, l.readBack = written{}, written{}, false, nil, nil
 		}
 	}
 	k.lossHolds.moved = true
@@ -83,12 +84,18 @@ func (d *lossDetector) onLost(p Partition, offset int64) {
 		l.written, l.looked, l.readBack = written{}, written{}, nil
 	}
 	delete(d.atStart, p)
+	delete(d.progress.readWrites, p)
+	if offset == gone {
+		delete(d.progress.strays, p)
+	} else {
+		d.progress.strays[p] = true // the stored offset is lowered
+	}
 	if _, replaying := d.progress.readEnds[p]; replaying {
 		d.progress.readEnds[p] = offset
 	}
 	for l := range d.progress.ackedLanes { // lanes from before the topic was created again are among them
 		if l.partition == p.Number && l.topic.name == p.Topic {
-			l.batchEnds = l.batchEnds[:0]
+			l.spans = l.spans[:0]
 		}
 	}
 }

@@ -79,7 +79,7 @@ func testLossIsKept(t *testing.T) {
 		r.send(t, "t", 0, "")
 		r.drained(t)
 	}
-	if grown := r.Progress(100); len(grown) > 0 {
+	if grown := r.Progress(100).Grown; len(grown) > 0 {
 		t.Errorf("progress before the loss is told: %v", grown)
 	}
 	recover(map[Partition]int64{{Topic: "t", Number: 0}: 3})
@@ -87,7 +87,7 @@ func testLossIsKept(t *testing.T) {
 		t.Errorf("lost %v, want %v", lost, want)
 	}
 	r.ReplayOver(1)
-	if grown := r.Progress(100); len(grown) != 1 {
+	if grown := r.Progress(100).Grown; len(grown) != 1 {
 		t.Errorf("progress after that: %v", grown)
 	}
 }

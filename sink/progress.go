@@ -3,19 +3,21 @@ package sink
 import (
 	"context"
 	"slices"
+
+	"github.com/walpost/walpost/internal/kafka/dedup"
 )
 
-// batchEnd is the offset after an acked batch, with the newest Tag.Commit of all records
-// before it that are not passed. It need not be that of the batch: when partitions
-// are added, what several of them had queued comes together in one.
-type batchEnd struct {
-	offset int64
-	commit uint64
+// span is a range of a partition's acknowledged records, which begins where the previous span ends. A partition need
+// not be in commit order: when partitions are added, the queues of several are merged.
+type span struct {
+	end      int64  // the offset after the last record
+	oldest   uint64 // the lowest Tag.Commit of the records, or zero if there may be others among them
+	newest   uint64 // the highest Tag.Commit
+	producer int64  // the id under which the last record was written
 }
 
-// maxBatchEnds bounds what a lane remembers between two calls of Progress. Beyond
-// it, two become one: less exact, never wrong.
-const maxBatchEnds = 16
+// maxSpans bounds what a lane remembers between two calls of Progress.
+const maxSpans = 16
 
 // progress tracks the offsets from which the next relay has to scan each partition. The sink's mutex
 // guards it.
@@ -25,88 +27,191 @@ type progress struct {
 	registered map[Partition]int64 // the partitions in the checkpoint, each with its last known end
 	readEnds   map[Partition]int64 // the ends that the deduplication scan found, until the replay is settled
 	inherited  []Partition         // see Foreign
-	ackedLanes map[*lane]struct{}  // lanes that have batchEnds
+	ackedLanes map[*lane]struct{}  // lanes that have spans
+
+	cut uint64 // see Cut
+	// readWrites are the last own writes before readEnds.
+	readWrites map[Partition]dedup.Write
+	// strays are the partitions that may have records which belong to no span, until a span follows those records.
+	strays map[Partition]bool
+	// withoutID reports that a record without an event id was submitted since Recover.
+	withoutID bool
 }
 
 func newProgress() progress {
-	return progress{registered: make(map[Partition]int64), ackedLanes: make(map[*lane]struct{})}
+	return progress{registered: make(map[Partition]int64), ackedLanes: make(map[*lane]struct{}), strays: make(map[Partition]bool)}
 }
 
-// onAcked remembers the end of an acknowledged batch for Progress.
-func (p *progress) onAcked(l *lane, offset int64, commit uint64) {
+// begin takes the result of a deduplication scan. ends are those of the partitions that the checkpoint has.
+func (p *progress) begin(ends map[Partition]int64, tail *dedup.Tail) {
+	p.readEnds = ends
+	p.readWrites = tail.OwnWrites()
+	p.inherited = nil
+	p.ackedLanes = make(map[*lane]struct{})
+	p.strays = tail.Unread()
+	p.cut = 0
+	p.withoutID = false
+}
+
+// Cut announces that the next call of Progress will be for a position just after the transaction with this Tag.Commit.
+// Each lane then notes its offset at that position, even in the middle of a batch.
+func (k *Kafka) Cut(commit uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.progress.cut = commit
+}
+
+// onAcked remembers a batch that was stored at offset. The batch must still be at the head of the lane's queue.
+func (p *progress) onAcked(l *lane, b *batch, offset int64) {
 	if p.register == nil {
 		return
 	}
-	p.ackedLanes[l] = struct{}{}
-	if n := len(l.batchEnds); n > 0 && l.batchEnds[n-1].commit >= commit {
-		l.batchEnds[n-1].offset = offset
-		return
+	rest := span{end: offset + int64(b.n), oldest: b.oldest, newest: b.newest, producer: l.producer.id}
+	if b.oldest <= p.cut && p.cut < b.newest {
+		var before span
+		before, rest = splitAtCut(l.queue.first(), offset, rest, p.cut)
+		if before.end > offset {
+			p.add(l, before)
+		}
 	}
-	if len(l.batchEnds) == maxBatchEnds {
-		l.batchEnds = withoutNearest(l.batchEnds)
-	}
-	l.batchEnds = append(l.batchEnds, batchEnd{offset, commit})
+	p.add(l, rest)
 }
 
-// withoutNearest forgets the end whose neighbours are nearest to each other, so that the others stay evenly spread.
-// The settled transactions can be some batches behind, as while events go into quarantine. Progress then
-// finds an end shortly before them, and a successor reads little again.
-func withoutNearest(ends []batchEnd) []batchEnd {
-	nearest := 1
-	for i := 2; i < len(ends)-1; i++ {
-		if ends[i+1].offset-ends[i-1].offset < ends[nearest+1].offset-ends[nearest-1].offset {
+// splitAtCut splits a batch's span at its first record after the cut. The records begin at c and at offset.
+func splitAtCut(c cursor, offset int64, whole span, cut uint64) (before, after span) {
+	before = span{end: offset, oldest: whole.oldest, producer: whole.producer}
+	after = whole
+	after.oldest = whole.newest
+	for at := offset; at < whole.end; at++ {
+		m, _ := c.next()
+		if m.tag.Commit <= cut && at == before.end {
+			before.end++
+			before.newest = max(before.newest, m.tag.Commit)
+		} else {
+			after.oldest = min(after.oldest, m.tag.Commit)
+		}
+	}
+	return before, after
+}
+
+// add appends a span to those of a lane, whose newest commits ascend.
+func (p *progress) add(l *lane, s span) {
+	p.ackedLanes[l] = struct{}{}
+	if len(p.strays) > 0 && p.strays[l.at()] {
+		delete(p.strays, l.at())
+		s.oldest = 0
+	}
+	last := len(l.spans) - 1
+	if last >= 0 && l.spans[last].newest >= s.newest {
+		l.spans[last] = joined(l.spans[last], s)
+		return
+	}
+	if len(l.spans) == maxSpans {
+		l.spans = joinNearest(l.spans, p.cut)
+	}
+	l.spans = append(l.spans, s)
+}
+
+// joined returns the span of two adjacent ones.
+func joined(first, second span) span {
+	second.oldest = min(first.oldest, second.oldest)
+	second.newest = max(first.newest, second.newest)
+	return second
+}
+
+// joinNearest joins the two adjacent spans with the fewest records, unless the cut is between them. The others stay
+// evenly spread, so that Progress finds an end shortly before any position.
+func joinNearest(spans []span, cut uint64) []span {
+	nearest := 0
+	for i := 1; i < len(spans)-1; i++ {
+		if spans[i].newest <= cut && cut < spans[i+1].newest {
+			continue
+		}
+		if nearest == 0 || spans[i+1].end-spans[i-1].end < spans[nearest+1].end-spans[nearest-1].end {
 			nearest = i
 		}
 	}
-	return slices.Delete(ends, nearest, nearest+1)
+	spans[nearest+1] = joined(spans[nearest], spans[nearest+1])
+	return slices.Delete(spans, nearest, nearest+1)
 }
 
-// Progress returns, for the partitions where it has grown since the last call,
-// the offset below which every record belongs to a transaction that is settled:
-// one with a Tag.Commit below settled.
-func (k *Kafka) Progress(settled uint64) map[Partition]int64 {
+// Progress is what the sink knows about Kafka at a position, for the checkpoint.
+type Progress struct {
+	// Grown has the partitions whose offsets have grown since the last call. Every record below an offset belongs to a
+	// transaction before the position.
+	Grown map[Partition]int64
+	// Writes has this installation's last record below each offset in Grown, where that is known.
+	Writes map[Partition]dedup.Write
+	// Exact reports that no event of a transaction before the position lies at or after a partition's latest offset.
+	Exact bool
+	// Unrecognizable reports that a deduplication scan would miss some records, for lack of an ACL or an event id.
+	Unrecognizable bool
+}
+
+// Progress returns the offsets at a position. All records with a Tag.Commit below settled must be settled.
+func (k *Kafka) Progress(settled uint64) Progress {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	result := Progress{Unrecognizable: k.progress.withoutID || len(k.readACLs.unreadable) > 0}
 	if len(k.losses.lost) > 0 {
-		return nil // see Lost
+		return result // see Lost
 	}
-	grown := make(map[Partition]int64)
+	result.Grown = make(map[Partition]int64)
+	result.Writes = make(map[Partition]dedup.Write)
 	if k.replay.isSettled(settled) {
-		// What was there when we began belongs to transactions before that point. Where some
-		// of it is to be named, our successor must still find it.
-		unknown := k.session.producers.unknown
-		k.session.onEndsReported()
-		for p, end := range k.progress.readEnds {
-			if unknown && k.topics[p.Topic] == nil {
-				k.progress.inherited = append(k.progress.inherited, p)
-			} else {
-				grown[p] = end
-			}
-		}
-		k.progress.readEnds = nil
+		k.passScanned(&result)
 	}
+	result.Exact = len(k.progress.strays) == 0 && k.replay.isExactAt(settled)
 	for l := range k.progress.ackedLanes {
-		if l.topic.name == k.quarantine.releasing || l.doubt != nil {
-			continue // if we are killed now, our successor must find what was released, or may be there
+		if !k.isOffsetHeld(l) {
+			passSpans(l, settled, &result)
 		}
-		if _, replaying := k.progress.readEnds[Partition{Topic: l.topic.name, Number: l.partition}]; replaying {
-			// A replayed event can stand after one of a later transaction that the
-			// predecessor had written, if the topic has grown since. If we are killed
-			// now, our successor must still find both.
-			continue
-		}
-		passed := 0
-		for passed < len(l.batchEnds) && l.batchEnds[passed].commit < settled {
-			p := Partition{Topic: l.topic.name, Number: l.partition}
-			grown[p] = max(grown[p], l.batchEnds[passed].offset)
-			passed++
-		}
-		l.batchEnds = append(l.batchEnds[:0], l.batchEnds[passed:]...)
-		if len(l.batchEnds) == 0 {
+		if len(l.spans) == 0 {
 			delete(k.progress.ackedLanes, l)
 		}
+		if slices.ContainsFunc(l.spans, func(s span) bool { return s.oldest < settled }) {
+			result.Exact = false
+		}
 	}
-	return grown
+	return result
+}
+
+// passScanned adds the ends that the deduplication scan has found. The mutex is held.
+func (k *Kafka) passScanned(to *Progress) {
+	unknown := k.session.producers.unknown
+	k.session.onEndsReported()
+	for p, end := range k.progress.readEnds {
+		if unknown && k.topics[p.Topic] == nil {
+			k.progress.inherited = append(k.progress.inherited, p)
+			continue
+		}
+		to.Grown[p] = end
+		if write, known := k.progress.readWrites[p]; known {
+			to.Writes[p] = write
+		}
+	}
+	k.progress.readEnds = nil
+	k.progress.readWrites = nil
+}
+
+// isOffsetHeld reports whether a successor must find records below a lane's spans: those that were released or are in
+// doubt, or scanned ones, which can be newer than a replayed event if the topic has grown. The mutex is held.
+func (k *Kafka) isOffsetHeld(l *lane) bool {
+	_, replaying := k.progress.readEnds[l.at()]
+	return replaying || l.topic.name == k.quarantine.releasing || l.doubt != nil
+}
+
+// passSpans moves a lane's settled spans into the result.
+func passSpans(l *lane, settled uint64, to *Progress) {
+	passed := 0
+	for ; passed < len(l.spans) && l.spans[passed].newest < settled; passed++ {
+		s := l.spans[passed]
+		if s.end > to.Grown[l.at()] {
+			to.Grown[l.at()] = s.end
+			to.Writes[l.at()] = dedup.Write{Offset: s.end - 1, ProducerID: s.producer}
+		}
+	}
+	l.spans = slices.Delete(l.spans, 0, passed)
 }
 
 // ScanSettled reports whether all records from before Recover are known to have a Tag.Commit below settled. A successor

@@ -56,7 +56,7 @@ func testProgressAfterPartitionsWereAdded(t *testing.T) {
 	there := readTopic(t, c, "t")
 	mixed := false
 	for settled := uint64(2); settled <= records+1; settled++ {
-		for p, offset := range r.Progress(settled) {
+		for p, offset := range r.Progress(settled).Grown {
 			for _, record := range there[p.Number][:offset] {
 				n, err := strconv.Atoi(string(record.Headers[0].Value))
 				must.OK(t, err)
@@ -239,7 +239,7 @@ func testForeignPartitions(t *testing.T) {
 		}
 		send(1, "t")
 		r.ReplayOver(10)
-		grown, foreign := r.Progress(10), r.Foreign()
+		grown, foreign := r.Progress(10).Grown, r.Foreign()
 		_, known := grown[Partition{Topic: "theirs"}]
 		if want := []Partition{{Topic: "theirs"}}; taken && (known || !slices.Equal(foreign, want)) || !taken && (!known || len(foreign) > 0) {
 			t.Errorf("taken over: %t; grown %v, foreign %v", taken, grown, foreign)
@@ -278,10 +278,10 @@ func TestProgressFollowsWhatIsSettled(t *testing.T) {
 		k := &Kafka{progress: progress{ackedLanes: make(map[*lane]struct{}), register: func(context.Context, map[Partition]int64) error { return nil }}}
 		l := &lane{topic: &topic{name: "t"}}
 		for n := range batches {
-			k.progress.onAcked(l, int64(n+1), uint64(n+1))
+			k.progress.onAcked(l, &batch{n: 1, oldest: uint64(n + 1), newest: uint64(n + 1)}, int64(n))
 		}
 		exact := int64(settled - 1)
-		if got := k.Progress(settled)[Partition{Topic: "t", Number: 0}]; got > exact || got < exact-batches/8 {
+		if got := k.Progress(settled).Grown[Partition{Topic: "t", Number: 0}]; got > exact || got < exact-batches/8 {
 			t.Fatalf("below transaction %d everything is settled: offset %d, want %d or a little less", settled, got, exact)
 		}
 	}

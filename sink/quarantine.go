@@ -50,6 +50,8 @@ type Group struct {
 // Quarantine is what the sink needs to set records aside instead of holding the
 // partition. The zero value holds it.
 type Quarantine struct {
+	// InReplay says that some events which come again are in quarantine. They are not submitted, but Kafka may have them.
+	InReplay bool
 	// Keep makes records durable, in their order. They are acked then. A released record
 	// that is refused again is stored again.
 	Keep func(context.Context, []Quarantined) error

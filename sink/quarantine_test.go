@@ -350,13 +350,13 @@ func testReleaseThatIsNotNoted(t *testing.T) {
 	must.OK(t, r.Release([]*Record{{Topic: "t", Partition: ByKey, Key: []byte("a"), Value: []byte("0"), Tag: Tag{Tx: 1}}}))
 	r.until(t, "the event in Kafka", func() bool { return r.ackedTotal() == 1 })
 	r.Released(false)
-	if grown := r.Progress(100); len(grown) > 0 {
+	if grown := r.Progress(100).Grown; len(grown) > 0 {
 		t.Errorf("a successor looks only after %v", grown)
 	}
 	recover()
 	r.send(t, "t", 0, "")
 	r.until(t, "the next event in Kafka", func() bool { return r.ackedTotal() == 2 })
-	if grown := r.Progress(100); len(grown) != 1 {
+	if grown := r.Progress(100).Grown; len(grown) != 1 {
 		t.Errorf("progress after that: %v", grown)
 	}
 }

@@ -66,7 +66,7 @@ func TestI1ReadBack(t *testing.T) {
 				r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Topic: "t", Err: c.fetch, Count: -1})
 			}
 			send()
-			if end := r.Progress(100)[Partition{Topic: "t", Number: 0}]; end != int64(1+c.copies) || r.cluster.PartitionInfo("t", 0).HighWatermark != end {
+			if end := r.Progress(100).Grown[Partition{Topic: "t", Number: 0}]; end != int64(1+c.copies) || r.cluster.PartitionInfo("t", 0).HighWatermark != end {
 				t.Errorf("the checkpoint's offset is %d and the partition's end %d, want %d", end, r.cluster.PartitionInfo("t", 0).HighWatermark, 1+c.copies)
 			}
 			if len(q.list) != c.quarantine {

@@ -26,6 +26,13 @@ type Recovery struct {
 	// offset below which nothing is missing and nothing will come again. It is negative where
 	// the partition was gone, see Lost.
 	Offsets map[Partition]int64
+	// Exact says that every own record from Offsets on belongs to an event that comes again. Such a record then counts
+	// as a copy whatever its id.
+	Exact bool
+	// Writes are the predecessors' last records below Offsets. A partition that has another record there has lost records.
+	Writes map[Partition]dedup.Write
+	// EstimatedCommits says that Record.Committed can be later than the real commit, as with polling.
+	EstimatedCommits bool
 	// Skip are ascending ranges of offsets, each from its first to before its second, whose records will not come again.
 	Skip map[Partition][][2]int64
 	// Producers are those that predecessors wrote with: only their records are taken
@@ -145,7 +152,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	tail, err := survey.ScanTail(ctx, led, dedup.TailOptions{
 		MaxEvents: r.MaxIDs, Trusted: producerIDs(r.Producers), Inherited: r.Inherited,
 		IgnoreTraces: r.IgnoreTraces, SchemaIDs: r.SchemaIDs, VaryingIDs: r.VaryingIDs,
-		Own: own, Takeover: true, AwaitReplicas: noFence == "", OnOwnEvent: replaced.collect, Skip: r.Skip,
+		Own: own, Takeover: true, AwaitReplicas: noFence == "", OnOwnEvent: replaced.collect, Skip: r.Skip, Writes: r.Writes,
 	})
 	if err != nil {
 		return err
@@ -155,6 +162,7 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 		if quarantine, err = r.Quarantine(); err != nil {
 			return err
 		}
+		r.Exact = r.Exact && !quarantine.InReplay
 		r.Quarantine = nil // r is kept, and this may refer to much memory
 	}
 	events := tail.Index.Len()
@@ -175,7 +183,9 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	ends := r.Admitted(tail.Ends) // the sink changes both maps, and the tail is read again later
 	lost := make(map[Partition]int64)
 	maps.Copy(lost, tail.Lost)
-	k.progress.readEnds, k.progress.inherited, k.predecessorsWrote, k.losses.atStart = ends, nil, len(ends) > 0, tail.Anchors
+	k.progress.begin(ends, tail)
+	k.predecessorsWrote = len(ends) > 0
+	k.losses.atStart = tail.Anchors
 	maps.Copy(k.progress.registered, lost)
 	maps.Copy(k.progress.registered, ends)
 	maps.DeleteFunc(k.progress.registered, func(p Partition, at int64) bool { return at == gone || r.Offsets[p] == gone }) // if it comes back, that is made durable first
@@ -195,14 +205,13 @@ func (k *Kafka) Recover(ctx context.Context, r Recovery) error {
 	if f.id == "" && r.TransactionalID != "" {
 		k.session.withoutFence = &r
 	}
-	k.progress.ackedLanes = make(map[*lane]struct{})
 	k.quarantine.begin(quarantine)
 	k.lossHolds.begin(quarantine.WaitOnLoss && quarantine.Keep != nil, k.losses.lost)
 	onScanned(tail)
 	k.brokers.wakeSenders()
 	for _, t := range k.topics {
 		for _, l := range t.lanes {
-			l.producer, l.seq, l.batchEnds = producer{}, 0, nil
+			l.producer, l.seq, l.spans = producer{}, 0, nil
 			k.offer(l)
 		}
 	}

@@ -21,19 +21,29 @@ type replay struct {
 	comparison *dedup.Tail    // nil unless Recovery.Compare asked for one
 	end        uint64         // events from this Tag.Commit on are new; 0 until ReplayOver
 	frontier   frontier
-	fromTables bool                 // see Recovery.Rows
-	mustSend   func(*Record) bool   // see SendBehind; may be nil
-	committed  map[uint64]time.Time // Record.Committed by Tag.Commit, which a topic's waiting queue does not store
-	replaced   []Replaced           // see TakeReplaced
+	fromTables bool               // see Recovery.Rows
+	mustSend   func(*Record) bool // see SendBehind; may be nil
+	committed  map[Tag]time.Time  // Record.Committed by commitKey, which a topic's waiting queue does not store
+	replaced   []Replaced         // see TakeReplaced
 	reuse      Reuse
 	// ambiguous reports that some table reuses ids. A digest alone then proves nothing, and it does not name its table.
 	ambiguous bool
+
+	exact     bool   // see Recovery.Exact
+	estimated bool   // see Recovery.EstimatedCommits
+	found     bool   // the scan has found events, or may have missed some
+	stale     bool   // the offsets are not exact in this term, whatever is settled
+	first     uint64 // the Tag.Commit of the first record that was submitted, or zero
 }
 
 func newReplay(r *Recovery, tail *dedup.Tail, compare bool, replaced []Replaced) replay {
 	p := replay{frontier: newFrontier(r, tail, compare), fromTables: r.Rows, replaced: replaced}
+	p.exact = r.Exact && len(tail.Lost) == 0
+	p.estimated = r.EstimatedCommits
+	p.found = tail.Index.Len() > 0 || len(r.Skip) > 0 || tail.Incomplete() != ""
+	p.stale = r.Rows
 	if tail.Index.Len() > 0 {
-		p.matcher, p.committed = dedup.NewMatcher(tail.Index, r.MaxIDs/4, compare), make(map[uint64]time.Time)
+		p.matcher, p.committed = dedup.NewMatcher(tail.Index, r.MaxIDs/4, compare), make(map[Tag]time.Time)
 		if compare {
 			p.comparison = tail
 		}
@@ -50,8 +60,22 @@ func (p *replay) isSettled(settled uint64) bool {
 	return end > 0 && settled >= end && p.comparison == nil
 }
 
+// isExactAt reports whether the offsets at a position leave only such scanned records to a successor as come again.
+func (p *replay) isExactAt(settled uint64) bool {
+	switch {
+	case p.stale:
+		return false
+	case !p.found, p.isSettled(settled):
+		return true
+	}
+	return p.exact && (p.first == 0 || p.first >= settled)
+}
+
 // onSubmit is called with the Tag.Commit of each record, before it is matched.
 func (p *replay) onSubmit(commit uint64) {
+	if p.first == 0 {
+		p.first = commit
+	}
 	if p.frontier.seeking && p.end == 0 {
 		p.frontier.seek(p.matcher, commit)
 	}
@@ -60,17 +84,35 @@ func (p *replay) onSubmit(commit uint64) {
 // rememberCommit keeps the commit time of a record that waits for its topic's partitions.
 func (p *replay) rememberCommit(r *Record) {
 	if p.active() {
-		p.committed[r.Tag.Commit] = r.Committed
+		p.committed[p.commitKey(r.Tag)] = r.Committed
 	}
+}
+
+// commitKey identifies the records that share a commit time. The rows of a table have one each.
+func (p *replay) commitKey(tag Tag) Tag {
+	if p.fromTables {
+		return Tag{Ordinal: tag.Ordinal}
+	}
+	return Tag{Commit: tag.Commit}
 }
 
 // match reports whether a predecessor has delivered the record. The replay must be active.
 func (p *replay) match(r *Record) bool {
-	c := dedup.Candidate{Content: r.content(), Partition: r.Partition, Time: r.Time, Committed: r.Committed, Dated: r.Dated, MustSend: p.isSentBehind(r)}
-	if c.Committed.IsZero() {
-		c.Committed = p.committed[r.Tag.Commit]
+	committed := r.Committed
+	if committed.IsZero() {
+		committed = p.committed[p.commitKey(r.Tag)]
 	}
-	c.ReusedID = p.reuse.Affects(r.Tag)
+	kind := p.reuse.kindOf(r.Tag)
+	c := dedup.Candidate{
+		Content: r.content(), Partition: r.Partition, Time: r.Time, Dated: r.Dated,
+		ReusedID: kind == ReusedIDs, Exact: p.exact, MustSend: p.isSentBehind(r),
+	}
+	if !p.fromTables {
+		c.Committed = committed
+	}
+	if kind == DistinctIDs && !p.estimated {
+		c.RowWritten = committed
+	}
 	return p.matcher.Match(&c)
 }
 

@@ -1,14 +1,30 @@
 package sink
 
-// Reuse says in which tables several events can have the same id, so that equal content does not prove a copy (I11).
-// The zero value says that all ids are unique.
-type Reuse struct {
-	// Unique says by Tag.Source whether a table's ids are unique. Unless it is nil, those of other tables are not.
-	Unique map[uint32]bool
+// IDKind is what is known about a table's event ids. It decides whether equal content proves the same event (I11).
+type IDKind uint8
+
+const (
+	// ReusedIDs can recur. A copy counts only if the scan began at exact offsets.
+	ReusedIDs IDKind = iota
+	// DistinctIDs show no sign of reuse, but a deleted row may have had the same id. A copy must not be older than its row.
+	DistinctIDs
+	// UniqueIDs have a unique index in a table that keeps its rows.
+	UniqueIDs
+)
+
+// Reuse has the kind of each table's ids by Tag.Source. A table without an entry has ReusedIDs, unless the map is nil:
+// then all ids are unique.
+type Reuse map[uint32]IDKind
+
+func (r Reuse) kindOf(tag Tag) IDKind {
+	if r == nil {
+		return UniqueIDs
+	}
+	return r[tag.Source]
 }
 
 // Affects reports whether other events of a record's table can have the same id and content.
-func (r *Reuse) Affects(tag Tag) bool { return r.Unique != nil && !r.Unique[tag.Source] }
+func (r Reuse) Affects(tag Tag) bool { return r.kindOf(tag) == ReusedIDs }
 
 // HasCopies reports whether the deduplication scan has found events that may come again.
 func (k *Kafka) HasCopies() bool {
@@ -22,7 +38,7 @@ func (k *Kafka) ExpectReuse(r Reuse) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.replay.reuse = r
-	for _, unique := range r.Unique {
-		k.replay.ambiguous = k.replay.ambiguous || !unique
+	for _, kind := range r {
+		k.replay.ambiguous = k.replay.ambiguous || kind == ReusedIDs
 	}
 }

@@ -9,31 +9,40 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
-// TestI11ReusedID checks that an event is sent although Kafka has a record with its content and timestamp, unless its
-// table's ids are unique.
+// TestI11ReusedID checks when a record with an event's content counts as its copy.
 func TestI11ReusedID(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		unique  map[uint32]bool
-		records int
+		reuse    Reuse
+		recovery Recovery
+		later    time.Duration // the event's row is that much newer than the record
+		records  int
 	}{
-		"a unique id":      {map[uint32]bool{0: true}, 1},
-		"a reused id":      {map[uint32]bool{0: false}, 2},
-		"an unknown table": {map[uint32]bool{1: true}, 2},
+		"a unique id":                      {reuse: Reuse{0: UniqueIDs}, later: time.Second, records: 1},
+		"a reused id":                      {reuse: Reuse{0: ReusedIDs}, records: 2},
+		"an unknown table":                 {reuse: Reuse{1: UniqueIDs}, records: 2},
+		"a reused id at exact offsets":     {reuse: Reuse{0: ReusedIDs}, recovery: Recovery{Exact: true}, records: 1},
+		"a distinct id":                    {reuse: Reuse{0: DistinctIDs}, records: 1},
+		"a record older than its commit":   {reuse: Reuse{0: DistinctIDs}, later: time.Second, records: 2},
+		"a record older than its row":      {reuse: Reuse{0: DistinctIDs}, recovery: Recovery{Rows: true}, later: time.Second, records: 2},
+		"a record older than an estimate":  {reuse: Reuse{0: DistinctIDs}, recovery: Recovery{EstimatedCommits: true}, later: time.Second, records: 1},
+		"an older record at exact offsets": {reuse: Reuse{0: DistinctIDs}, recovery: Recovery{Exact: true}, later: time.Second, records: 1},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			committed := time.Now()
 			first := event("1", "a", "v", 1)
 			first.Time = committed
-			ran(t, c, first)
+			test.recovery.Producers = []Producer{ran(t, c, first)}
 
 			r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
-			must.OK(t, r.Recover(r.ctx, Recovery{TransactionalID: "walpost-test", Offsets: map[Partition]int64{{Topic: "t"}: 0}}))
-			r.ExpectReuse(Reuse{Unique: test.unique})
+			test.recovery.TransactionalID = "walpost-test"
+			test.recovery.Offsets = map[Partition]int64{{Topic: "t"}: 0}
+			must.OK(t, r.Recover(r.ctx, test.recovery))
+			r.ExpectReuse(test.reuse)
 			second := event("1", "a", "v", 2)
-			second.Time = committed
-			second.Committed = committed
+			second.Time = committed.Add(test.later)
+			second.Committed = second.Time
 			r.submit(t, second)
 			r.until(t, "acked", func() bool { return r.ackedTotal() == 1 })
 			if got := len(readTopic(t, c, "t")[0]); got != test.records {

@@ -216,13 +216,13 @@ func TestI1DuplicateSequence(t *testing.T) {
 			})
 			r.send(t, "t", 0, "a")
 			r.drained(t)
-			if offset := r.Progress(100)[Partition{Topic: "t", Number: 0}]; offset != 5 && offset != 6 {
+			if offset := r.Progress(100).Grown[Partition{Topic: "t", Number: 0}]; offset != 5 && offset != 6 {
 				t.Errorf("offset %d for the checkpoint, want 5 or 6", offset)
 			}
 			r.send(t, "t", 0, "a")
 			r.drained(t)
 			r.check(t, "t")
-			if offset := r.Progress(100)[Partition{Topic: "t", Number: 0}]; offset != 7 {
+			if offset := r.Progress(100).Grown[Partition{Topic: "t", Number: 0}]; offset != 7 {
 				t.Errorf("offset %d after the next batch, want 7", offset)
 			}
 			if lost := r.Lost(r.ctx); len(lost) > 0 {

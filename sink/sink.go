@@ -41,8 +41,8 @@ type Record struct {
 	Time      time.Time // record timestamp, sent as milliseconds
 	Dated     bool      // the application has chosen Time: it is sent as it is, or not at all
 	Tag       Tag
-	// Committed is when the transaction was committed; zero: not known. What another tool has
-	// written before is no copy of the record.
+	// Committed is when the transaction was committed, or for a row of a table, when the server wrote it. It is zero
+	// if that is not known. An older record is no copy of this one.
 	Committed time.Time
 }
 

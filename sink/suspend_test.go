@@ -18,7 +18,7 @@ import (
 // goes on with the same producer.
 func TestI2SuspendedSinkStartsNoRequest(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"retry", "connecting"} {
+	for _, name := range []string{"retry", "connecting", "silence"} {
 		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			var dialDelay atomic.Int64
@@ -42,7 +42,11 @@ func TestI2SuspendedSinkStartsNoRequest(t *testing.T) {
 			}
 			r.send(t, "t", 0, "k")
 			time.Sleep(100 * time.Millisecond)
-			r.SendUntil(time.Now())
+			if heard := time.Now(); name == "silence" {
+				r.SendWhileHeld(func() time.Time { return heard })
+			} else {
+				r.SendUntil(heard)
+			}
 			time.Sleep(100 * time.Millisecond) // for the requests in flight
 			refusal.Remove()
 			dialDelay.Store(0)
@@ -51,7 +55,7 @@ func TestI2SuspendedSinkStartsNoRequest(t *testing.T) {
 				t.Fatalf("the suspended sink has sent its record: %+v", r.Status())
 			}
 
-			r.SendUntil(time.Time{})
+			r.ExtendUntil(time.Now().Add(time.Minute))
 			r.drained(t)
 			r.check(t, "t")
 			if now := r.Status().Producer; now != producer {

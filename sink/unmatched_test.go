@@ -62,11 +62,11 @@ func TestUnmatched(t *testing.T) {
 			if want := []string{"5", "6"}; !ready || !slices.Equal(ids, want) {
 				t.Errorf("ready %t, unmatched %q, want %q", ready, ids, want)
 			}
-			if grown := r.Progress(40); len(grown) != 0 {
+			if grown := r.Progress(40).Grown; len(grown) != 0 {
 				t.Errorf("a successor would not find them: %v", grown)
 			}
 			r.Compared()
-			if grown := r.Progress(40); len(grown) != 1 {
+			if grown := r.Progress(40).Grown; len(grown) != 1 {
 				t.Errorf("progress %v, want that of the partition", grown)
 			}
 		})

@@ -25,6 +25,8 @@ type Info struct {
 	// SyncStandby says that the server takes the relay for a synchronous standby: every
 	// commit waits for it.
 	SyncStandby bool
+	// MayWaitForRelay says that synchronous_standby_names can match a relay. Unlike SyncStandby, every role can see that.
+	MayWaitForRelay bool
 	// HolderEnding says that the active session was told to end and cannot: its
 	// client does not read. The process that told it waits. That can be the
 	// checkpointer, when the slot is to be invalidated. Then the server makes no

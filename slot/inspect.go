@@ -29,7 +29,8 @@ select current_setting('server_version_num')::int,
           from pg_stat_archiver),
        pg_size_bytes(current_setting('wal_keep_size')),
        pg_size_bytes(current_setting('wal_segment_size')),
-       coalesce(nullif(current_setting('idle_replication_slot_timeout', true), '0'), '')`
+       coalesce(nullif(current_setting('idle_replication_slot_timeout', true), '0'), ''),
+       current_setting('synchronous_standby_names') ~* '[*]|walpost/'`
 
 // The archiver tries the oldest file again and again. Its name has the timeline, the upper half of
 // the position, and the number in there.
@@ -85,7 +86,7 @@ func inspectWith(ctx context.Context, conn *pgx.Conn, name string, addQueries fu
 	var b pg.Batch
 	b.Add(serverSQL, nil, []any{
 		&info.ServerVersion, &info.InRecovery, &current, &info.ServerTime, &info.OldestXID, &info.NextXID,
-		&info.LimitBytes, &info.ArchiverFailed, &info.WALKeepBytes, &info.SegmentBytes, &info.IdleTimeout,
+		&info.LimitBytes, &info.ArchiverFailed, &info.WALKeepBytes, &info.SegmentBytes, &info.IdleTimeout, &info.MayWaitForRelay,
 	}, func() (err error) {
 		info.CurrentLSN, err = pglogrepl.ParseLSN(current)
 		return err

@@ -3,6 +3,7 @@ package slot
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -120,6 +121,8 @@ func (s *Stream) connect(ctx context.Context, conf *pgconn.Config, side *pgx.Con
 		return err
 	}
 	s.conn, s.pid, s.tables = sender.Conn, sender.PID, published
+	s.senderTimeout = sender.Timeout
+	s.lastSeen = time.Now()
 	if sender.Timeout > 0 {
 		s.opt.StatusInterval = min(s.opt.StatusInterval, sender.Timeout/3)
 	}

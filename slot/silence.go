@@ -29,6 +29,17 @@ func SilentSenderHint(pid int32) string {
 		"and the relay reconnects automatically. If the process does not exit, it is blocked on disk I/O or suspended (ps -o stat,wchan -p %[1]d): fix that, or restart PostgreSQL", pid)
 }
 
+// HeldUntil returns the time until which the server certainly keeps the slot for this session, or zero if it has no timeout.
+// The server's last message can be newer than the last status update that it received, so this is half the timeout.
+func (s *Stream) HeldUntil() time.Time {
+	if s.senderTimeout == 0 {
+		return time.Time{}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lastSeen.Add(s.senderTimeout / 2)
+}
+
 // silenceReader notes since when a Read has been waiting for data.
 type silenceReader struct {
 	io.Reader

@@ -93,7 +93,8 @@ type Stream struct {
 	slotAt  pglogrepl.LSN // its position when the stream began
 	pid     int32         // of our walsender
 
-	serverStart *time.Time // nil: the server does not tell
+	senderTimeout time.Duration // wal_sender_timeout; zero: none
+	serverStart   *time.Time    // nil: the server does not tell
 
 	moved  chan struct{} // the confirmable position moved
 	asked  chan struct{} // the server wants an answer now

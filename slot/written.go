@@ -70,13 +70,24 @@ func WrittenIn(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 	}
 }
 
-// TimeColumn returns the index in def.Columns of the column that WrittenIn chooses, or -1 if there is none.
-func (s *Snapshot) TimeColumn(ctx context.Context, def *Definition, configured string) (int, error) {
-	written, err := WrittenIn(ctx, s.conn, def, configured)
-	if errors.Is(err, ErrTable) {
-		return -1, nil
+// TimeColumn is the column that records when a table's rows were written.
+type TimeColumn struct {
+	// Index is its index in Definition.Columns, or -1 if there is none.
+	Index int
+	// ByServer reports that it is a timestamptz which defaults to the server's clock, so that it precedes the row's commit.
+	ByServer bool
+}
+
+// TimeColumn returns the column that WrittenIn chooses.
+func (s *Snapshot) TimeColumn(ctx context.Context, def *Definition, configured string) (TimeColumn, error) {
+	k, err := lookKeys(ctx, s.conn, def)
+	name := cmp.Or(configured, k.rowTime)
+	column := TimeColumn{Index: slices.IndexFunc(def.Columns, func(c Column) bool { return c.Name == name })}
+	if column.Index >= 0 && (name == k.started || name == k.written) {
+		c := def.Columns[column.Index]
+		column.ByServer = cmp.Or(c.BaseOID, c.TypeOID) == pgtype.TimestamptzOID
 	}
-	return slices.IndexFunc(def.Columns, func(c Column) bool { return def.timeSQL(c.Name) == written }), err
+	return column, err
 }
 
 // IsCommitTime says that this SQL gives the time of the commit, which the server forgets after a while.

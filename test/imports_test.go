@@ -243,8 +243,10 @@ var mayImport = map[string][]string{
 	"internal/relay": {
 		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
 		"internal/pg/streaming", "internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/tables",
-		"internal/relay/audit", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/health", "internal/relay/quarantine", "sink", "slot",
+		"internal/relay/audit", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/health", "internal/relay/progress",
+		"internal/relay/quarantine", "sink", "slot",
 	},
+	"internal/relay/progress": {"checkpoint", "internal/pg", "internal/relay/continuity", "internal/relay/health", "sink", "slot"},
 	"internal/relay/audit": {
 		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/record/route",
 		"internal/relay/backfill", "internal/relay/continuity", "internal/relay/health", "sink", "slot",

@@ -1,6 +1,6 @@
 -- name: loadCheckpoint
--- loadCheckpoint reads a checkpoint. It reads through to_jsonb the columns that version 1 of the schema may lack, and
--- snapshot_progress, which version 3 adds.
+-- loadCheckpoint reads a checkpoint. It reads through to_jsonb the columns that are optional, or that incomplete
+-- tables may lack.
 --
 -- published_before is void in a row from a dump, which is older than the id that it stores. The two ids are close to each
 -- other, so the comparison also holds once their ages have wrapped around. pg_upgrade keeps transaction ids valid.
@@ -13,23 +13,23 @@ select system_identifier as system_id, timeline, lsn::text, kafka_cluster, publi
        coalesce(j ->> 'compare_to', '0/0') as compare_to, coalesce(j ->> 'role', '') as role,
        array(select jsonb_array_elements_text(j -> 'in_vain')) as in_vain, coalesce(j ->> 'snapshot_progress', '') as snapshot_progress,
        coalesce(j ->> 'snapshot', '') as snapshot,
+       coalesce((j ->> 'exact_lsn')::pg_lsn = lsn, false) as exact, coalesce((j ->> 'exact_epoch')::bigint, 0) as exact_epoch,
        coalesce((j ->> 'written_by')::xid8::xid = c.xmin, false) as original,
        case when (j ->> 'written_by')::xid8::xid = c.xmin then j ->> 'advanced' end as advanced_json,
        greatest(extract(epoch from now() - updated_at), 0)::float8 as unpublished_seconds,
        exists (select from walpost.gap g where g.slot = c.slot and closed_at is null) as has_gaps
   from walpost.checkpoint c, to_jsonb(c) j where slot = @slot;
 
--- name: loadCheckpointVersion1
--- loadCheckpointVersion1 reads a checkpoint from the tables of version 1.
-select system_identifier as system_id, timeline, lsn::text, kafka_cluster,
-       array(select jsonb_array_elements_text(to_jsonb(c) -> 'producers')) as producer_entries
-  from walpost.checkpoint c where slot = @slot;
+-- name: checkpointExists
+-- checkpointExists reports whether a slot has a checkpoint. It needs no other table.
+select exists (select from walpost.checkpoint where slot = @slot);
 
 -- name: loadOffsets
--- loadOffsets reads a checkpoint's offsets, from tables of any version.
-select topic, partition as number, log_offset, coalesce((to_jsonb(o) ->> 'older_offset')::bigint, log_offset) as older_offset,
-       coalesce(to_jsonb(o) ->> 'topic_id', '') as topic_id
-  from walpost.checkpoint_offset o where slot = @slot;
+-- loadOffsets reads a checkpoint's offsets.
+select topic, partition as number, log_offset, coalesce((j ->> 'older_offset')::bigint, log_offset) as older_offset,
+       coalesce(j ->> 'topic_id', '') as topic_id,
+       case when (j #>> '{last_write,2}')::bigint = log_offset then array[j #>> '{last_write,0}', j #>> '{last_write,1}']::bigint[] end as write
+  from walpost.checkpoint_offset o, to_jsonb(o) j where slot = @slot;
 
 -- name: claim
 -- claim creates the checkpoint or raises its epoch. It waits for a save in progress, and every later save of another
@@ -49,7 +49,8 @@ on conflict (slot) do update set owner = excluded.owner, epoch = checkpoint.epoc
          select from walpost.checkpoint c where slot = @slot
             and (@system_id <> '' and system_identifier not in ('', @system_id) or written_by::xid <> c.xmin
                  or written_by is null and to_jsonb(c) ->> 'advanced' is not null)))
-returning epoch, lsn = '0/0' and to_jsonb(checkpoint) ->> 'published_before' is null as unused, {{pg.Server()}} as server;
+returning epoch, lsn = '0/0' and to_jsonb(checkpoint) ->> 'published_before' is null as unused, {{pg.Server()}} as server,
+          to_jsonb(checkpoint) -> 'exact_lsn' is not null as has_exact;
 
 -- name: save
 -- save stores the position and the changed offsets. It is one statement, so that a frozen relay holds no lock that its
@@ -59,6 +60,9 @@ with saved as (
          lsn = case when @fresh_position::boolean then @lsn::pg_lsn else greatest(lsn, @lsn::pg_lsn) end,
          updated_at = coalesce(now() - make_interval(secs => @unpublished::float8), updated_at), saved_at = now(),
          role = session_user, producers = @producers, ahead = @ahead, ahead_epoch = epoch, written_by = pg_current_xact_id(),
+         -- A save without a position keeps that of its own epoch. Released events lie after the offsets, and do not come again.
+         {{if exact}}exact_epoch = epoch, exact_lsn = case when not @exact::boolean or releasing <> '{}' then null
+                                                           when @lsn::pg_lsn > '0/0' then @lsn::pg_lsn when exact_epoch = epoch then exact_lsn end,{{end}}
          -- With many tables these two are stored out of line, and keeping the old value writes no WAL for them.
          publication = case when publication = @publication then publication else @publication end,
          tables = case when tables <> @tables::text[] then @tables::text[] else tables end,
@@ -78,16 +82,19 @@ with saved as (
                           {{if wal_file}}and ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::integer = @timeline{{end}}) mark (reached))
    where slot = @slot and epoch = @epoch
   returning slot, (newer_before is null or newer_before <= published_before) and (shifted_at is null or shifted_at < now() - interval '1 minute') as shift_due),
-given as (select unnest(@topics::text[]) as topic, unnest(@partitions::integer[]) as partition, unnest(@offsets::bigint[]) as log_offset),
+given as (select unnest(@topics::text[]) as topic, unnest(@partitions::integer[]) as partition, unnest(@offsets::bigint[]) as log_offset
+                 {{if exact}}, unnest(@write_offsets::bigint[]) as write_offset, unnest(@write_producers::bigint[]) as producer{{end}}),
 forgotten as (
   delete from walpost.checkpoint_offset o using saved
    where o.slot = saved.slot
      and (@fresh::boolean and not exists (select from given g where g.topic = o.topic and g.partition = o.partition)
        or (o.topic, o.partition) in (select * from unnest(@foreign_topics::text[], @foreign_partitions::integer[])))),
 kept as (
-  insert into walpost.checkpoint_offset (slot, topic, partition, log_offset, older_offset, newer_offset, first_offset)
-  select saved.slot, g.topic, g.partition, g.log_offset, g.log_offset, g.log_offset, g.log_offset from saved, given g
-  on conflict (slot, topic, partition) do update set log_offset = excluded.log_offset
+  insert into walpost.checkpoint_offset (slot, topic, partition, log_offset, older_offset, newer_offset, first_offset{{if exact}}, last_write{{end}})
+  select saved.slot, g.topic, g.partition, g.log_offset, g.log_offset, g.log_offset, g.log_offset
+         {{if exact}}, case when g.write_offset >= 0 then array[g.write_offset, g.producer, g.log_offset] end{{end}}
+    from saved, given g
+  on conflict (slot, topic, partition) do update set log_offset = excluded.log_offset{{if exact}}, last_write = excluded.last_write{{end}}
    where @fresh::boolean or checkpoint_offset.log_offset < excluded.log_offset)
 select count(*) > 0 as saved, coalesce(bool_or(shift_due), false) as shift_due from saved;
 

@@ -42,7 +42,7 @@ sizes (n, bytes) as (
     from sizes, oldest where n < least(cardinality(ids), @limit) and bytes < @bytes),
 marked as (
   update walpost.checkpoint set releasing = (select ids[1:(select max(n) from sizes where n <= 1 or bytes <= @bytes)] from oldest),
-         {{KeepOrigin()}}
+         {{if exact}}exact_lsn = null,{{end}} {{KeepOrigin()}}
    where slot = @slot and epoch = @epoch
      -- Any role can take an advisory lock, so one that cannot change the quarantine is ignored.
      and (pg_try_advisory_xact_lock(hashtextextended(@lock::text, 0)) or not exists (

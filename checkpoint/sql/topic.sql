@@ -71,4 +71,4 @@ update walpost.checkpoint_offset o set topic_id = coalesce(
 
 -- name: forgetTopicIDs
 -- forgetTopicIDs clears the ids of some topics.
-update walpost.checkpoint_offset set topic_id = null where slot = @slot and topic = any (@topics);
+update walpost.checkpoint_offset set topic_id = null{{if exact}}, last_write = null{{end}} where slot = @slot and topic = any (@topics);

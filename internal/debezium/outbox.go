@@ -133,6 +133,8 @@ func (c *connector) Fits(rel *decoder.Relation) error {
 
 func (c *connector) IDColumn(rel *decoder.Relation) string { return c.opt.Spec.Router.IDColumn(rel) }
 
+func (c *connector) KeyColumn(rel *decoder.Relation) string { return c.opt.Spec.Router.KeyColumn(rel) }
+
 func (c *connector) NewTranslator() (route.Translator, error) {
 	return newTranslator(c.opt, c.adopted, false)
 }

@@ -87,7 +87,7 @@ func TestWhatIsCompared(t *testing.T) {
 	} {
 		since := ""
 		if r.beganAdvanced(&tt.session, 100) {
-			since = r.checkpointer.advanced.gap.PublishedBefore
+			since = r.checkpointer.Advanced().PublishedBefore
 		}
 		if since != tt.since {
 			t.Errorf("%s: compared since transaction %q, want %q", tt.name, since, tt.since)

@@ -30,7 +30,7 @@ func (t *term) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	looking, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	err := t.monitor.LookBehind(looking, c.Transaction.CommitLSN)
-	if broken := t.confirmer.publicationError(); broken != nil {
+	if broken := t.confirmer.PublicationError(); broken != nil {
 		return broken
 	}
 	if left := t.leftOut(looking, c); left != nil {
@@ -45,7 +45,7 @@ func (t *term) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	case err != nil:
 		t.log.Debug("cannot determine which columns the publication omitted", zap.Error(err))
 	}
-	if t.publication.takeRecreated(c.Relation.OID) && t.kafka != nil && !t.checkpointer.disabled() {
+	if t.publication.takeRecreated(c.Relation.OID) && t.kafka != nil && !t.checkpointer.Disabled() {
 		t.scanWhole.Store(true)
 		return errMaybeRestored
 	}
@@ -71,7 +71,7 @@ func (*leftOutError) Error() string {
 // when the connection breaks, until ctx ends.
 func (t *term) leftOut(ctx context.Context, c *decoder.Change) error {
 	at := c.Transaction.CommitLSN
-	for wait := time.Duration(0); !t.checkpointer.disabled(); wait = 100 * time.Millisecond { // at first the store connects again
+	for wait := time.Duration(0); !t.checkpointer.Disabled(); wait = 100 * time.Millisecond { // at first the store connects again
 		end, err := t.publication.unpublishedUpTo(ctx, at)
 		hidden := false
 		if err == nil && end > 0 {

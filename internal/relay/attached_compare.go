@@ -63,7 +63,7 @@ func (r *Relay) compareAttached(ctx context.Context) {
 		return
 	}
 	check := &audit.AttachedPartition{
-		Gaps: r.gaps, Log: r.log, CountMissing: r.opt.CountMissingIn, Relay: r.Snapshot, Published: r.publication.current, CheckpointOff: r.checkpointer.disabled,
+		Gaps: r.gaps, Log: r.log, CountMissing: r.opt.CountMissingIn, Relay: r.Snapshot, Published: r.publication.current, CheckpointOff: r.checkpointer.Disabled,
 	}
 	var again <-chan time.Time
 	for {
@@ -85,7 +85,7 @@ func (r *Relay) compareAttached(ctx context.Context) {
 
 // comparePartition compares a partition of t, and reports whether that comparison is over.
 func (r *Relay) comparePartition(ctx context.Context, check *audit.AttachedPartition, t slot.PublishedTable, p slot.Partition) bool {
-	if ctx.Err() != nil || !r.confirmer.onProvenStream() || check.AwaitsBackfill(p) {
+	if ctx.Err() != nil || !r.confirmer.OnProvenStream() || check.AwaitsBackfill(p) {
 		return false
 	}
 	// Without a beginning, a comparison that is repeated after a crash finds its gap again.

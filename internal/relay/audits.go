@@ -16,7 +16,7 @@ func (c *chores) watchTopicIDs(ctx context.Context) {
 	if c.kafka == nil || !c.topicIDs.IsComparisonDue(c.now()) {
 		return
 	}
-	if kafka := c.sink.Status(); !c.current().starting() && !c.checkpointer.lossUnwritten(&kafka) {
+	if kafka := c.sink.Status(); !c.current().starting() && !c.checkpointer.LossUnwritten(&kafka) {
 		c.topicIDs.Compare(ctx, c.now(), kafka.Cluster)
 	}
 }
@@ -32,9 +32,9 @@ func (c *chores) keepTopicIDs(ctx context.Context) {
 func (c *chores) countDeleted(ctx context.Context) {
 	published := c.publication.current()
 	switch {
-	case !c.confirmer.onProvenStream() || c.confirmer.publicationError() != nil || published == nil:
+	case !c.confirmer.OnProvenStream() || c.confirmer.PublicationError() != nil || published == nil:
 		c.deletions.Forget()
-	case !c.gaps.Unwritten() && c.checkpointer.advancedKept(ctx):
+	case !c.gaps.Unwritten() && c.checkpointer.AdvancedKept(ctx):
 		c.deletions.Count(ctx, c.now(), published, min(c.current().tracker.Mark(), c.monitor.Latest().ChangesKnownTo))
 	}
 }
@@ -44,7 +44,7 @@ func (c *chores) lastCount(ctx context.Context) *checkpoint.Deletions {
 	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
 	defer cancel()
 	published := c.publication.current()
-	if c.opt.Source.Polls || published == nil || published.Incomplete || c.gaps.Unwritten() || !c.checkpointer.advancedKept(ctx) || c.turnLock.LockContext(ctx) != nil {
+	if c.opt.Source.Polls || published == nil || published.Incomplete || c.gaps.Unwritten() || !c.checkpointer.AdvancedKept(ctx) || c.turnLock.LockContext(ctx) != nil {
 		return nil
 	}
 	defer c.turnLock.Unlock()
@@ -56,7 +56,7 @@ func (c *chores) keepLastCount(ctx context.Context, counted *checkpoint.Deletion
 	ctx, cancel := context.WithTimeout(ctx, patienceAtEnd/2)
 	defer cancel()
 	if counted == nil || mark < counted.At || c.monitor.LookBehind(ctx, counted.At) != nil ||
-		c.monitor.Latest().ChangesKnownTo < counted.At || c.confirmer.publicationError() != nil || c.gaps.Unwritten() {
+		c.monitor.Latest().ChangesKnownTo < counted.At || c.confirmer.PublicationError() != nil || c.gaps.Unwritten() {
 		return
 	}
 	if err := c.opt.Store.KeepDeleted(ctx, *counted); err != nil {

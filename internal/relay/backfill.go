@@ -42,7 +42,7 @@ func (r *Relay) backfill(intake, delivery context.Context) error {
 	if !due {
 		return err
 	}
-	resumes, history := streamed.started.Load() && !streamed.yielded && plan.SlotIntact(), r.status.history()
+	resumes, history := streamed.claim.Started() && !streamed.yielded && plan.SlotIntact(), r.status.history()
 
 	t := r.nextTerm(nil)
 	if t.kind = fromGap; plan.WasPublished() {
@@ -53,7 +53,7 @@ func (r *Relay) backfill(intake, delivery context.Context) error {
 		return err // the relay stops without waiting for these events
 	}
 	r.backfills.Reconsider()                      // the slot may have been lost again meanwhile
-	resumes = resumes && r.confirmer.newest() > 0 // zero after the backfill has found another instance's claim
+	resumes = resumes && r.confirmer.Newest() > 0 // zero after the backfill has found another instance's claim
 	r.nextTerm(func(o *outcome) {
 		if provenTo > 0 {
 			o.backfilledTo = provenTo
@@ -124,7 +124,7 @@ func (t *term) planBackfill(ctx context.Context) (plan backfill.Plan, due bool, 
 
 // settleForBackfill waits until nothing is in flight, or returns errFull.
 func (t *term) settleForBackfill(intake, delivery context.Context) error {
-	if t.checkpointer.backfillEndsWait() {
+	if t.backfillEndsWait() {
 		return t.settleAll(intake, delivery)
 	}
 	settling, cancel := context.WithCancelCause(delivery)
@@ -337,7 +337,7 @@ func (t *term) leaveOpen(ctx context.Context, gaps []checkpoint.Gap, cause error
 
 // checkGaps returns backfill.ErrDue if a gap has to be filled before the stream goes on.
 func (p *parts) checkGaps(ctx context.Context) error {
-	if p.checkpointer.disabled() {
+	if p.checkpointer.Disabled() {
 		return nil
 	}
 	return p.backfills.Check(ctx)
@@ -348,12 +348,12 @@ type scheduling struct{ *env }
 
 func (s scheduling) QuarantineFull() bool {
 	t := s.current()
-	return t.quarantine.Full() && !t.checkpointer.backfillEndsWait()
+	return t.quarantine.Full() && !t.backfillEndsWait()
 }
 
 func (s scheduling) Passed(g checkpoint.Gap) bool {
 	t := s.current()
-	stream, _ := t.confirmer.current()
+	stream, _ := t.confirmer.Current()
 	postponed, _ := t.isPostponed(g)
 	waits := postponed || s.opt.WaitOnLoss && g.HoldsTopics()
 	return stream != nil && !t.starting() && !waits && !t.verdicts.isPending(g) && (t.tracker.Mark() >= g.To || !s.StreamsFirst(g))

@@ -68,7 +68,9 @@ func (noRows) Narrow(context.Context, *slot.Definition, slot.Narrowing) (slot.Na
 	return slot.ByID, nil
 }
 
-func (noRows) TimeColumn(context.Context, *slot.Definition) (int, error) { return -1, nil }
+func (noRows) TimeColumn(context.Context, *slot.Definition) (slot.TimeColumn, error) {
+	return slot.TimeColumn{Index: -1}, nil
+}
 
 func (noRows) Survey(context.Context, *slot.Definition) (backfill.Survey, error) {
 	return backfill.Survey{Topics: map[string]bool{"t": true, "other": true}}, nil

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -21,14 +22,14 @@ type backlog struct {
 	*env
 	monitor   Monitor
 	status    *status
-	confirmer *confirmer
+	confirmer *progress.Confirmer
 }
 
 // caughtUp notes that nothing is unpublished, if the server has nothing more to send: while it
 // decodes a large transaction, it may tell of a position that lags far. received is
 // where we are; zero: what the stream says.
 func (b *backlog) caughtUp(received pglogrepl.LSN) {
-	stream, _ := b.confirmer.current()
+	stream, _ := b.confirmer.Current()
 	if stream == nil {
 		return
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -56,12 +57,23 @@ type left struct {
 	foreign    []sink.Partition
 	timeline   int32 // of the last checkpoint
 	advanced   *checkpoint.Gap
+
+	exact, unrecognizable bool // of sink.Progress
+	contents              checkpoint.Hidden
+	savedExact            bool // of the last checkpoint
 }
 
 func (l *left) note(format string, args ...any) {
 	l.mu.Lock()
 	l.calls = append(l.calls, fmt.Sprintf(format, args...))
 	l.mu.Unlock()
+}
+
+// saves returns the number of writes.
+func (l *left) saves() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.saved)
 }
 
 func (l *left) noted() []string {
@@ -94,12 +106,12 @@ func (l *left) ClaimAfter(ctx context.Context, _ int64, of checkpoint.Checkpoint
 	return l.claimed, l.claim
 }
 
-func (l *left) Save(ctx context.Context, c checkpoint.Checkpoint, _ bool) error {
+func (l *left) Save(_ context.Context, c checkpoint.Checkpoint, _ bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.bound(ctx)
 	if l.timeline = c.Timeline; l.save == nil {
 		l.saved = append(l.saved, strings.TrimSuffix(fmt.Sprint(c.LSN, " ", c.Offsets, " without ", c.Foreign), " without []"))
+		l.savedExact = c.Exact
 		l.hidden = l.hidden || len(c.Offsets) > 0 && len(l.gaps) == 0
 	}
 	return l.save
@@ -168,9 +180,9 @@ func (l *left) Usable(context.Context) error {
 	return l.claim
 }
 
-func (l *left) WrittenUpTo(context.Context) (pglogrepl.LSN, error)    { return 0, nil }
-func (l *left) Hidden(context.Context) (h checkpoint.Hidden, _ error) { return h, nil }
-func (l *left) StandbysNeed(context.Context) (pglogrepl.LSN, error)   { return 0, nil }
+func (l *left) WrittenUpTo(context.Context) (pglogrepl.LSN, error)  { return 0, nil }
+func (l *left) Hidden(context.Context) (checkpoint.Hidden, error)   { return l.contents, nil }
+func (l *left) StandbysNeed(context.Context) (pglogrepl.LSN, error) { return 0, nil }
 
 func (l *left) NoteKafkaOnly(_ context.Context, list []checkpoint.KafkaOnly) error {
 	l.mu.Lock()
@@ -219,8 +231,10 @@ func (l *left) Lost() map[sink.Partition]int64 {
 func (l *left) Close(context.Context) {}
 func (l *left) Settling(on bool)      { l.settling.Store(on) }
 
-func (*left) SendUntil(time.Time)    {}
-func (*left) AwaitsPermission() bool { return false }
+func (*left) SendUntil(time.Time)            {}
+func (*left) SendWhileHeld(func() time.Time) {}
+func (*left) ExtendUntil(time.Time)          {}
+func (*left) AwaitsPermission() bool         { return false }
 
 func (*left) HeldBack() error                                                    { return nil }
 func (*left) NoteUnpublished(context.Context, []byte) error                      { return nil }
@@ -251,13 +265,15 @@ func (l *left) Recover(ctx context.Context, plan sink.Recovery) error {
 	return nil
 }
 
-func (l *left) Progress(uint64) map[sink.Partition]int64 {
+func (*left) Cut(uint64) {}
+
+func (l *left) Progress(uint64) sink.Progress {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.lost) > 0 {
-		return nil
+		return sink.Progress{}
 	}
-	return l.grown
+	return sink.Progress{Grown: l.grown, Exact: l.exact, Unrecognizable: l.unrecognizable}
 }
 
 func (l *left) HasCopies() bool { return false }
@@ -473,7 +489,7 @@ func TestClaimDenied(t *testing.T) {
 		if l.plan.Register != nil {
 			t.Error("partitions would be registered")
 		}
-		if why := b.relay.checkpointer.whyOff(); why.String() != "claim checkpoint: no checkpoint table: permission denied" {
+		if why := b.relay.checkpointer.WhyOff(); why.String() != "claim checkpoint: no checkpoint table: permission denied" {
 			t.Errorf("why: %q", why)
 		}
 	})
@@ -571,7 +587,7 @@ func TestTopicsOfCheckpoint(t *testing.T) {
 func TestProgressGoesWithItsPosition(t *testing.T) {
 	l := &left{save: errors.New("the server is away")}
 	r := withLeft(t, l).relay
-	r.current().claim.held = true
+	r.holdCheckpoint()
 	write := func(mark pglogrepl.LSN, offsets map[sink.Partition]int64) {
 		t.Helper()
 		if err := r.write(t.Context(), mark, offsets); (err != nil) != (l.save != nil) {
@@ -593,7 +609,7 @@ func TestForeignPartitionsAreForgotten(t *testing.T) {
 	t.Parallel()
 	l := &left{save: errors.New("the server is away"), foreign: []sink.Partition{{Topic: "theirs"}, {Topic: "ours"}}}
 	r := withLeft(t, l).relay
-	r.current().claim.held = true
+	r.holdCheckpoint()
 	if err := r.write(t.Context(), 100, nil); err == nil {
 		t.Fatal("written")
 	}
@@ -676,12 +692,13 @@ func TestNothingIsSavedAfterTheLastCheckpoint(t *testing.T) {
 	l := &left{}
 	b := withLeft(t, l)
 	r := b.relay
-	r.current().claim.held = true
+	r.holdCheckpoint()
 	if err := r.write(t.Context(), 110, nil); err != nil || len(l.saved) != 1 {
 		t.Fatalf("before the end: %v, %q", err, l.saved)
 	}
-	r.checkpointer.ending = true
-	if err := r.write(t.Context(), 120, nil); err != nil || len(l.saved) != 1 {
+	_, err := r.checkpointer.WriteLast(t.Context())
+	must.OK(t, err)
+	if err := r.write(t.Context(), 120, nil); err != nil || len(l.saved) != 2 {
 		t.Errorf("at the end: %v, %q", err, l.saved)
 	}
 }
@@ -697,7 +714,7 @@ func TestI9LossKnownAtTheEnd(t *testing.T) {
 		"there is no stream": func(b *bench) {
 			b.refuse(errors.New("away"))
 			b.cut()
-			b.await("the end of the session", func() bool { return !b.relay.confirmer.onProvenStream() })
+			b.await("the end of the session", func() bool { return !b.relay.confirmer.OnProvenStream() })
 			b.stop(nil)
 		},
 	} {
@@ -736,5 +753,10 @@ func TestI9LossKnownAtTheEnd(t *testing.T) {
 
 // write saves a checkpoint for the current term.
 func (r *Relay) write(ctx context.Context, mark pglogrepl.LSN, offsets map[sink.Partition]int64) error {
-	return r.checkpointer.write(ctx, r.current(), mark, offsets)
+	return r.checkpointer.Write(ctx, r.current().claim, mark, offsets)
+}
+
+// holdCheckpoint lets the current term write without a start.
+func (r *Relay) holdCheckpoint() {
+	r.checkpointer.Adopt(progress.Taken{}, progress.Scan{}, slot.History{}, "")
 }

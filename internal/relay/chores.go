@@ -14,7 +14,15 @@ import (
 	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/sink"
+)
+
+const (
+	// checkpointInterval is how often the chores take a turn.
+	checkpointInterval = progress.Interval
+	// checkpointTimeout bounds a call of the store.
+	checkpointTimeout = continuity.StoreTimeout
 )
 
 // idleInterval is how often the relay reads those of walpost's tables in which it expects no change.
@@ -28,8 +36,9 @@ type chores struct {
 	kafka        Kafka // nil: the sink only prints
 	monitor      Monitor
 	status       *status
-	confirmer    *confirmer
-	checkpointer *checkpointer
+	syncWaiting  func(context.Context) error
+	confirmer    *progress.Confirmer
+	checkpointer *progress.Checkpointer
 	publication  *publication
 	copies       *copyCheck
 	gaps         *continuity.Book
@@ -53,7 +62,7 @@ func newChores(p *parts) *chores {
 	return &chores{
 		env: p.env, sink: p.sink, kafka: p.kafka, monitor: p.monitor, status: p.status, confirmer: p.confirmer, checkpointer: p.checkpointer,
 		publication: p.publication, copies: p.copies, gaps: p.gaps, backfills: p.backfills, verdicts: p.verdicts, streaming: &p.streaming,
-		topicIDs: p.topicIDs, inVain: &p.inVain, turnLock: ctxlock.New(),
+		syncWaiting: p.syncWaiting, topicIDs: p.topicIDs, inVain: &p.inVain, turnLock: ctxlock.New(),
 		forgotten:   audit.ForgottenTopics{Store: store, Log: p.log},
 		maintenance: audit.Maintenance{Store: store, IdleInterval: p.opt.Source.IdleInterval, Log: p.log},
 		deletions:   audit.Deletions{Store: store, Rows: &p.recent.rows, Tables: p.opt.Translator.Tables, Source: p.opt.Backfill, Log: p.log},
@@ -90,13 +99,16 @@ func (c *chores) turn(ctx context.Context) {
 	if c.finished.Load() {
 		return
 	}
+	if c.watchSuccessor(ctx) {
+		return
+	}
 	c.askKafka(ctx, c.watchKafka) // before the checkpoint, whose offsets would hide a loss
-	c.checkpointer.turn(ctx)
-	if c.publication.hasPassed(0, c.checkpointer.durable()) {
+	c.checkpointer.Turn(ctx)
+	if c.publication.hasPassed(0, c.checkpointer.Durable()) {
 		c.restartSession(errPassed)
 	}
 	c.resumeStreaming()
-	defer func() { _ = c.checkpointer.syncWaiting(ctx) }() // it fails only when ctx ends
+	defer func() { _ = c.syncWaiting(ctx) }() // it fails only when ctx ends
 	if !c.usesStore() {
 		return
 	}
@@ -116,7 +128,7 @@ func (c *chores) turn(ctx context.Context) {
 
 // usesStore reports whether the checkpoint is on and the relay has connected to its source.
 func (c *chores) usesStore() bool {
-	return !c.checkpointer.disabled() && c.status.history().SystemID != ""
+	return !c.checkpointer.Disabled() && c.status.history().SystemID != ""
 }
 
 // askKafka runs a chore that can wait seconds for Kafka, and keeps the gaps current until it returns.
@@ -146,22 +158,22 @@ func (c *chores) syncGaps(ctx context.Context) {
 	switch {
 	case err == nil || ctx.Err() != nil:
 	case unwritten && errors.Is(err, checkpoint.ErrNoStore):
-		c.checkpointer.disable(err) // the checkpoint stays before the gap, which only this process knows
+		c.checkpointer.Disable(err) // the checkpoint stays before the gap, which only this process knows
 	case errors.Is(err, checkpoint.ErrNoStore):
 		// An idle relay writes nothing, so only this read shows that its tables are gone.
 		if err := continuity.CallStore(ctx, c.opt.Store.Usable); errors.Is(err, checkpoint.ErrNoStore) {
-			c.checkpointer.disable(err)
+			c.checkpointer.Disable(err)
 		}
 	default:
 		c.log.Debug("cannot read gap records", zap.Error(err))
 	}
-	if unwritten && err == nil || c.confirmer.standbyRowUnknown() {
-		if err := c.confirmer.noteStandbyRow(ctx); err != nil {
+	if unwritten && err == nil || c.confirmer.StandbyRowUnknown() {
+		if err := c.confirmer.NoteStandbyRow(ctx); err != nil {
 			c.log.Debug("cannot determine the WAL position of the gap record", zap.Error(err))
 		}
 	}
 	if unwritten {
-		c.confirmer.confirm()
+		c.confirmer.Confirm()
 	}
 }
 

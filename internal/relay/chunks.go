@@ -127,7 +127,7 @@ func (c *chunks) Rows(ctx context.Context, table *slot.Definition, each func([][
 	}
 	size := cmp.Or(c.t.opt.ChunkRows, chunkRows)
 	return c.Initial.Rows(ctx, table, func(row [][]byte, long *slot.Long) error {
-		if c.rows == 0 && c.progress.Rows == 0 && !c.t.checkpointer.disabled() {
+		if c.rows == 0 && c.progress.Rows == 0 && !c.t.checkpointer.Disabled() {
 			_ = c.t.saveSnapshotProgress(ctx, c.progress.String()) // status shows the total; save reports a lasting failure
 		}
 		overlap := c.Overlaps()
@@ -169,7 +169,7 @@ func (c *chunks) save(ctx context.Context) {
 	c.rows = 0
 	c.overlap = false
 	t := c.t
-	if t.checkpointer.disabled() || t.checkpointer.lossUnwritten(new(t.sink.Status())) {
+	if t.checkpointer.Disabled() || t.checkpointer.LossUnwritten(new(t.sink.Status())) {
 		c.unsaved = true
 		return
 	}
@@ -218,10 +218,7 @@ func withRange(ranges []stored.SnapshotRange, next stored.SnapshotRange) []store
 
 // saveSnapshotProgress stores the progress, or clears it if document is empty.
 func (t *term) saveSnapshotProgress(ctx context.Context, document string) error {
-	return t.checkpointer.locked(ctx, t, func() error {
-		if !t.claim.held {
-			return errNotOurs
-		}
+	return t.checkpointer.WhileHeld(ctx, t.claim, func() error {
 		return continuity.CallStore(ctx, func(ctx context.Context) error { return t.opt.Store.NoteSnapshotProgress(ctx, document) })
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -39,7 +40,7 @@ func TestClassifyBlamesTheRightOne(t *testing.T) {
 		{"none", nil, reconnect, "stream_ended"},
 		{"fenced in the look at Kafka", fmt.Errorf("begin: %w", &sink.FencedError{TransactionalID: "walpost-1-a", Err: kafkaAnswer{}}), yield, "taken_over"},
 		{"fenced by a delivery", &client.Error{Verdict: client.Verdict{Class: sink.Fenced}}, yield, "taken_over"},
-		{"checkpoint claimed", &TakenOverError{checkpoint.ErrTakenOver}, yield, "taken_over"},
+		{"checkpoint claimed", &progress.TakenOverError{Err: checkpoint.ErrTakenOver}, yield, "taken_over"},
 		{"an answer of Kafka", &kafkaError{kafkaAnswer{}}, reconnect, "kafka_refuses"},
 		{"Kafka's connection", &kafkaError{io.ErrUnexpectedEOF}, reconnect, "kafka_refuses"},
 		{"PostgreSQL's connection", errStreamLost, reconnect, "postgres_unreachable"},

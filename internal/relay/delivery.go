@@ -57,9 +57,9 @@ func (t *term) acked(acks []sink.Ack) {
 		t.backlog.caughtUp(0)
 	}
 	if moved {
-		t.confirmer.confirm()
+		t.confirmer.Confirm()
 	}
-	t.confirmer.signal()
+	t.signalSettled()
 	failpoint.Hit("relay.after-acked")
 }
 
@@ -77,11 +77,11 @@ func (r *Relay) drain(delivery context.Context, t *term, stream Stream) (complet
 	for {
 		open := t.pump.inTransaction.Load() // first: once it is closed, nothing is added any more
 		if _, events, _ := t.tracker.Pending(); events == 0 && !open {
-			r.confirmer.confirm()
+			r.confirmer.Confirm()
 			return true
 		}
 		select {
-		case <-r.confirmer.progress:
+		case <-r.settled:
 		case <-r.stopping: // the server waits for our stream to end
 			return false
 		case <-stream.Done():

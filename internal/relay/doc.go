@@ -4,7 +4,8 @@
 //
 // State has one of three lifetimes, and none is reset by hand:
 //
-//   - The instance (parts.go): the sink, the monitor, the confirmer, the checkpointer, the gap book, status.
+//   - The instance (parts.go): the sink, the monitor, the gap book, status, and the confirmer and checkpointer
+//     of package progress.
 //   - A term (term.go): one claim of the checkpoint, one fence, one deduplication scan. It owns the tracker,
 //     the pump and its view of the quarantine. An initial snapshot and each backfill have a term of their own.
 //   - A session (session.go): one replication connection. A term outlives a reconnect, and its pump skips
@@ -32,5 +33,5 @@
 // delivered, and the last position is confirmed. Delivery ends after that, after the drain timeout, or at
 // a second signal.
 //
-// docs/architecture.md lists the invariants I1 to I11, and where each is kept.
+// docs/architecture.md lists the invariants I1 to I13, and where each is kept.
 package relay

@@ -19,17 +19,17 @@ const patienceAtEnd = time.Second
 
 // finish writes the last checkpoint, and parks the slot beyond it (see continuity.Parked). Everything is delivered.
 func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
-	if r.kafka == nil || r.checkpointer.disabled() || t.starting() || !r.confirmer.onProvenStream() {
+	if r.kafka == nil || r.checkpointer.Disabled() || t.starting() || !r.confirmer.OnProvenStream() {
 		return nil
 	}
 	counted := r.chores.lastCount(ctx)
 	err := r.lookLast(ctx, t, counted)
-	if r.confirmer.publicationError() != nil {
+	if r.confirmer.PublicationError() != nil {
 		return nil
 	}
 	var mark pglogrepl.LSN
 	if err == nil {
-		mark, err = r.writeAtEnd(ctx, t)
+		mark, err = r.checkpointer.WriteLast(ctx)
 	}
 	if errors.Is(err, checkpoint.ErrTakenOver) {
 		return nil // another instance has the slot already
@@ -37,7 +37,7 @@ func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
 	if err != nil || r.opt.ConfirmNothing {
 		return err
 	}
-	if r.confirmer.passedStandbyRows(stream) {
+	if r.confirmer.PassedStandbyRows(stream) {
 		stream.Confirm(mark)
 	}
 	r.chores.finish(ctx)
@@ -50,24 +50,11 @@ func (r *Relay) finish(ctx context.Context, t *term, stream Stream) error {
 		}
 		t.awaitMark(ctx, stream, end)
 	}
-	if now := t.confirmable(); now > mark && r.confirmer.passedStandbyRows(stream) {
-		stream.Confirm(continuity.Parked(now))
+	parked := continuity.Parked(t.confirmable())
+	if continuity.IsParkedAfter(mark, parked) && r.confirmer.PassedStandbyRows(stream) {
+		stream.Confirm(parked)
 	}
 	return nil
-}
-
-// writeAtEnd saves the term's mark and its offsets, and returns the mark.
-func (r *Relay) writeAtEnd(ctx context.Context, t *term) (pglogrepl.LSN, error) {
-	c := r.checkpointer
-	if err := c.writeLock.LockContext(ctx); err != nil {
-		return 0, err
-	}
-	defer c.writeLock.Unlock()
-	c.confirmLimit.Store(confirmNone) // from here on only finish confirms
-	c.ending = true
-	mark := t.confirmable()
-	c.noteLost(mark) // before offsets are written that would hide it
-	return mark, c.writeLocked(ctx, mark, r.kafka.Progress(uint64(mark)))
 }
 
 // awaitMark waits a moment for the mark to reach a position that the relay has written, and reports whether it has. It
@@ -107,8 +94,8 @@ func (r *Relay) lookLast(ctx context.Context, t *term, counted *checkpoint.Delet
 		r.kafka.LookAtEnds(ctx)
 	})
 	var countedAt pglogrepl.LSN
-	if counted != nil && r.confirmer.publicationError() == nil {
-		if _, err := r.writeAtEnd(ctx, t); err != nil {
+	if counted != nil && r.confirmer.PublicationError() == nil {
+		if _, err := r.checkpointer.WriteLast(ctx); err != nil {
 			return err
 		}
 		countedAt = counted.At
@@ -125,12 +112,8 @@ func (r *Relay) lookLast(ctx context.Context, t *term, counted *checkpoint.Delet
 func (r *Relay) leaveGaps(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if c := r.checkpointer; r.kafka != nil {
-		if c.writeLock.LockContext(ctx) != nil {
-			return
-		}
-		c.noteLost(r.current().tracker.Mark())
-		c.writeLock.Unlock()
+	if r.kafka != nil && r.checkpointer.NoteLost(ctx, r.current().tracker.Mark()) != nil {
+		return
 	}
 	if !r.gaps.Unwritten() {
 		return

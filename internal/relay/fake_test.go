@@ -262,6 +262,8 @@ func (st *stream) History() slot.History {
 	return slot.History{SystemID: st.server.systemID, Timeline: 1, LSN: st.start, Server: st.name}
 }
 
+func (*stream) HeldUntil() time.Time { return time.Time{} }
+
 func (st *stream) WALEnd() pglogrepl.LSN { return st.start }
 
 func (st *stream) Published() *slot.Published { return &st.server.tables }

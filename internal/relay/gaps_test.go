@@ -28,7 +28,7 @@ func TestI9GapThatCannotBeWritten(t *testing.T) {
 		b.awaitConfirmed(end)
 		r := b.relay
 		r.gaps.Note(checkpoint.Gap{From: 1, To: end, Reason: checkpoint.PublicationChanged})
-		b.await("that the checkpoint is off", func() bool { return r.checkpointer.whyOff() != nil })
+		b.await("that the checkpoint is off", func() bool { return r.checkpointer.WhyOff() != nil })
 		l.mu.Lock()
 		saved := len(l.saved)
 		l.mu.Unlock()

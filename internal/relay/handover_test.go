@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
 )
@@ -178,7 +179,7 @@ func TestI9YieldWithoutACheckpoint(t *testing.T) {
 		b.tables = slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}}
 		b.start()
 		synctest.Wait()
-		b.relay.checkpointer.disable(checkpoint.ErrNoStore)
+		b.relay.checkpointer.Disable(checkpoint.ErrNoStore)
 		b.refuse(&slot.Error{Kind: slot.ErrInUse})
 		b.cut()
 		b.await("a standby", b.relay.WaitsForSlot)
@@ -219,11 +220,11 @@ func TestLateClaimLeavesTheCheckpoint(t *testing.T) {
 		active, err := store.ClaimAfter(t.Context(), read.Epoch, checkpoint.Checkpoint{}, "another")
 		must.OK(t, err)
 		for range 2 { // the relay must not lose patience and start without the claim
-			_, _, err = b.relay.current().claimAtStart(t.Context(), slot.History{}, "k", read)
-			if !errors.Is(err, errClaimedBetween) || l.loaded != active {
+			_, err = b.relay.checkpointer.Take(t.Context(), slot.History{}, "k", read)
+			if !errors.Is(err, progress.ErrClaimedBetween) || l.loaded != active {
 				t.Fatalf("got %v and the checkpoint %+v, want the other instance's claim to stay", err, l.loaded)
 			}
-			time.Sleep(checkpointPatience)
+			time.Sleep(progress.Patience)
 		}
 	})
 }
@@ -286,7 +287,7 @@ func TestSlotIsKeptForEventsInFlight(t *testing.T) {
 				_, end := b.commit(row{"1", "a", "in flight"})
 				b.awaitRecords(1)
 				synctest.Wait()
-				stream, _ := b.relay.confirmer.current()
+				stream, _ := b.relay.confirmer.Current()
 				began := time.Now()
 				b.relay.restartSession(backfill.ErrDue)
 				want := leavePatience
@@ -295,11 +296,11 @@ func TestSlotIsKeptForEventsInFlight(t *testing.T) {
 					time.Sleep(want)
 					b.kafka.ack(0)
 				}
-				<-stream.Done()
+				<-stream.(Stream).Done()
 				if kept := time.Since(began); kept != want {
 					t.Errorf("the slot was kept for %v of virtual time, want %v", kept, want)
 				}
-				if saved := b.relay.checkpointer.durable(); acked && saved != end {
+				if saved := b.relay.checkpointer.Durable(); acked && saved != end {
 					t.Errorf("the checkpoint is at %v, want %v", saved, end)
 				}
 			})

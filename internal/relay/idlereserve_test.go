@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -41,13 +42,18 @@ func (s *reserveStore) lastLimit() pglogrepl.LSN {
 // TestI4SegmentSwitches checks that every position is confirmed, and which of them need a save.
 func TestI4SegmentSwitches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const segment = 64 << 20
+		const (
+			segment          = 64 << 20
+			reserve          = progress.DefaultReserve
+			checkpointBytes  = reserve / 2
+			idleSegmentBytes = 64 << 10
+		)
 		store := &reserveStore{left: &left{}}
 		b := withLeft(t, store.left)
 		b.useStore(store)
 		store.onSave = func(limit pglogrepl.LSN) {
-			if allowed := pglogrepl.LSN(b.relay.checkpointer.confirmLimit.Load()); allowed > limit {
-				t.Errorf("%s may be confirmed while a limit of %s is saved", allowed, limit)
+			if confirmed := b.relay.confirmer.Newest(); confirmed > limit {
+				t.Errorf("%s is confirmed while a limit of %s is saved", confirmed, limit)
 			}
 		}
 		b.monitor.seen.Store(&slot.Observation{Info: &slot.Info{SegmentBytes: segment}})

@@ -31,7 +31,7 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 	}
 	defer rows.Close(context.WithoutCancel(intake))
 	r.initialFound = true
-	stored, err := r.checkpointer.load(intake)
+	stored, err := r.checkpointer.Load(intake)
 	if err != nil {
 		return false, err
 	}
@@ -60,7 +60,7 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 	overlaps := rows.Start() < rows.History().LSN
 	var scanFrom map[sink.Partition]int64
 	if err == nil && overlaps {
-		stored, err = r.checkpointer.load(intake)
+		stored, err = r.checkpointer.Load(intake)
 		scanFrom = chunks.overlapOffsets(intake, stored)
 	}
 	if err == nil {
@@ -71,7 +71,7 @@ func (r *Relay) initial(intake, delivery context.Context) (over bool, err error)
 	}
 	if err == nil {
 		failpoint.Hit("relay.after-slot")
-		r.checkpointer.noteDelivered(intake, t, rows.Start(), !overlaps, scanFrom)
+		r.checkpointer.NoteDelivered(intake, t.claim, rows.Start(), !overlaps, scanFrom)
 	}
 	if !t.pending() { // else the relay stops without waiting for these events
 		r.nextTerm(func(o *outcome) {

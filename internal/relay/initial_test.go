@@ -21,12 +21,12 @@ func TestSettledWaitsForTheLastAck(t *testing.T) {
 	b := setup(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := b.relay.current()
-		r.confirmer.progress = make(chan struct{}, 1)
+		r.settled = make(chan struct{}, 1)
 		began := time.Now()
 		tx := r.tracker.Begin(500, began)
 		r.tracker.Add(tx)
 		r.tracker.Add(tx)
-		r.confirmer.signal()
+		r.signalSettled()
 		var err error
 		done := make(chan struct{})
 		go func() {
@@ -55,7 +55,7 @@ func TestSettledIsBoundedAfterAStop(t *testing.T) {
 	b := setup(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := b.relay.current()
-		r.confirmer.progress = make(chan struct{}, 1)
+		r.settled = make(chan struct{}, 1)
 		r.tracker.Add(r.tracker.Begin(500, time.Now()))
 		intake, stop := context.WithCancel(t.Context())
 		stop()
@@ -101,7 +101,7 @@ func TestI2RowOfTheTableIsSetAsideAfterOlderOnes(t *testing.T) {
 	b := setup(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := b.relay.current()
-		r.confirmer.progress = make(chan struct{}, 1)
+		r.settled = make(chan struct{}, 1)
 		aside := refusing{settled: make(chan string)}
 		b.beginQuarantine(quarantine.Options{Store: tenRefused{}}, &aside)
 		done := make(chan error, 1)

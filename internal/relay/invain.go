@@ -23,7 +23,7 @@ func (v *inVain) is(what []string) bool {
 
 // noteInVain is the chore that stores it.
 func (c *chores) noteInVain(ctx context.Context) {
-	if !c.current().started.Load() || c.checkpointer.lastClaim.Load() == nil || !c.confirmer.onProvenStream() {
+	if !c.current().claim.Started() || c.checkpointer.LastClaim() == nil || !c.confirmer.OnProvenStream() {
 		return
 	}
 	status := c.sink.Status()

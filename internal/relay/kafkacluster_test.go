@@ -24,7 +24,7 @@ func TestKafkaGetsItsIDLate(t *testing.T) {
 			_, end := b.commit(row{"1", "a", "x"})
 			b.awaitConfirmed(end)
 			b.kafka.updateStatus(func(status *sink.Status) { status.Cluster = c.later })
-			if got := b.relay.checkpointer.clusterChanged(); got != c.changed {
+			if got := b.relay.checkpointer.ClusterChanged(); got != c.changed {
 				t.Errorf("before %q, later %q: changed is %t", c.before, c.later, got)
 			}
 		}

@@ -18,7 +18,7 @@ import (
 
 // canCompare reports whether the checkpoint describes this database and this Kafka cluster.
 func (t *term) canCompare(h slot.History, c *checkpoint.Checkpoint, cluster string) bool {
-	return c != nil && c.LSN > 0 && c.SystemID == h.SystemID && !continuity.AnotherKafka(c.KafkaCluster, cluster) && !t.checkpointer.disabled()
+	return c != nil && c.LSN > 0 && c.SystemID == h.SystemID && !continuity.AnotherKafka(c.KafkaCluster, cluster) && !t.checkpointer.Disabled()
 }
 
 // wentBack reports whether the server's history shows a restore or a failover.
@@ -31,7 +31,7 @@ func (t *term) serverStarted(h slot.History, c *checkpoint.Checkpoint) bool {
 	if c.SavedAt.IsZero() {
 		return false
 	}
-	if since := t.checkpointer.startedSince.Load(); since != nil {
+	if since := t.startedSince.Load(); since != nil {
 		started, err := (*since)(c.SavedAt)
 		return started || err != nil
 	}
@@ -72,10 +72,10 @@ func (t *term) mayLackEvents(ctx context.Context, from origin, c *checkpoint.Che
 	case t.slotWasMissing(c):
 		return true
 	}
-	// At an ordinary restart, the slot may have passed the events of the last second, which the checkpoint lacks.
-	// They do not come again, so only their rows can tell them from lost ones.
+	// Unless the offsets are exact, the scan of an ordinary restart can find events of the last second that the slot has
+	// passed. They do not come again, so only their rows can tell them from lost ones.
 	stoppedCleanly := from.stored != nil && from.stored.Ahead != nil && *from.stored.Ahead == 0
-	slotAhead := from.history.LSN > c.LSN && !stoppedCleanly
+	slotAhead := from.history.LSN > c.LSN && !stoppedCleanly && !c.IsExactIn(c.Epoch-1)
 	outlastsLag := t.opt.Timed && newest.Sub(later(oldest, c.SavedAt)) > 2*checkpointInterval
 	return !slotAhead || outlastsLag || t.absenceProvesLoss(ctx)
 }
@@ -106,7 +106,7 @@ func (r *Relay) compareKafka(ctx context.Context) {
 	for wait := checkpointInterval; retry.Wait(ctx, wait) == nil; {
 		wait = checkpointInterval
 		t := r.current()
-		if r.checkpointer.disabled() || !t.started.Load() {
+		if r.checkpointer.Disabled() || !t.claim.Started() {
 			continue
 		}
 		if t.compare.IsWanted() {

@@ -16,7 +16,7 @@ func TestSignsThatTheDatabaseWentBack(t *testing.T) {
 	t.Parallel()
 	saved := time.Date(2026, 12, 18, 10, 0, 0, 0, time.UTC)
 	restart := func(r *term) {
-		r.checkpointer.startedSince.Store(new(func(time.Time) (bool, error) { return true, nil }))
+		r.startedSince.Store(new(func(time.Time) (bool, error) { return true, nil }))
 	}
 	for name, c := range map[string]struct {
 		change func(*checkpoint.Checkpoint, *term)

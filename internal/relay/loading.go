@@ -17,14 +17,14 @@ type loading struct {
 	err  error
 }
 
-// loading begins to read. The caller has to call end.
-func (c *checkpointer) loading(ctx context.Context) *loading {
+// loadCheckpoint begins to read. The caller has to call end.
+func (p *parts) loadCheckpoint(ctx context.Context) *loading {
 	ctx, stop := context.WithCancel(ctx)
 	l := &loading{stop: stop, done: make(chan struct{})}
 	go func() {
 		defer close(l.done)
-		if l.c, l.err = c.load(ctx); l.c != nil && c.kafka != nil {
-			c.kafka.LookAhead(topicsOf(l.c))
+		if l.c, l.err = p.checkpointer.Load(ctx); l.c != nil && p.kafka != nil {
+			p.kafka.LookAhead(topicsOf(l.c))
 		}
 	}()
 	return l

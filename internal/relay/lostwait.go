@@ -28,54 +28,52 @@ const (
 
 // waitsOnLoss reports whether topics wait at all. That takes a quarantine for their events, and a backfill
 // to wait for.
-func (c *checkpointer) waitsOnLoss() bool {
-	o := &c.opt
-	return o.WaitOnLoss && c.kafka != nil && o.Backfill != nil && o.Quarantine.Store != nil && !o.Quarantine.Off && !c.disabled()
+func (p *parts) waitsOnLoss() bool {
+	o := &p.opt
+	return o.WaitOnLoss && p.kafka != nil && o.Backfill != nil && o.Quarantine.Store != nil && !o.Quarantine.Off && !p.checkpointer.Disabled()
 }
 
 // waitingTopics returns the topics that wait according to the gap book.
-func (c *checkpointer) waitingTopics() sink.Waiting {
-	if !c.waitsOnLoss() {
+func (p *parts) waitingTopics() sink.Waiting {
+	if !p.waitsOnLoss() {
 		return sink.Waiting{}
 	}
-	gaps := slices.DeleteFunc(c.gaps.Open(), func(g checkpoint.Gap) bool { return !g.HoldsTopics() })
+	gaps := slices.DeleteFunc(p.gaps.Open(), func(g checkpoint.Gap) bool { return !g.HoldsTopics() })
 	all := slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.AnotherKafka })
 	return sink.Waiting{All: all, Topics: continuity.LostTopics(gaps)}
 }
 
-// syncWaiting passes the waiting topics to the sink. Under writeLock no loss is between the sink and the book.
-func (c *checkpointer) syncWaiting(ctx context.Context) error {
-	if c.kafka == nil || !c.opt.WaitOnLoss {
+// syncWaiting passes the waiting topics to the sink.
+func (p *parts) syncWaiting(ctx context.Context) error {
+	if p.kafka == nil || !p.opt.WaitOnLoss {
 		return nil
 	}
-	if err := c.writeLock.LockContext(ctx); err != nil {
-		return err
-	}
-	defer c.writeLock.Unlock()
-	c.kafka.Wait(c.waitingTopics())
-	return nil
+	return p.checkpointer.WithLock(ctx, func() error {
+		p.kafka.Wait(p.waitingTopics())
+		return nil
+	})
 }
 
 // beginWaiting holds the topics before a term's first event. Another relay may have written their gaps.
 func (t *term) beginWaiting(ctx context.Context, stored *checkpoint.Checkpoint) error {
-	if t.checkpointer.waitsOnLoss() && stored != nil && slices.ContainsFunc(stored.Gaps, checkpoint.Gap.HoldsTopics) {
+	if t.waitsOnLoss() && stored != nil && slices.ContainsFunc(stored.Gaps, checkpoint.Gap.HoldsTopics) {
 		if err := t.gaps.Reload(ctx); err != nil {
 			return err
 		}
 	}
-	return t.checkpointer.syncWaiting(ctx)
+	return t.syncWaiting(ctx)
 }
 
 // holdsLostTopics reports whether the sink holds topics in this term. An initial snapshot has all rows, and
 // no backfill could run before its end.
 func (t *term) holdsLostTopics() bool {
-	return t.checkpointer.waitsOnLoss() && (t.kind == fromStream || t.kind == fromGap)
+	return t.waitsOnLoss() && (t.kind == fromStream || t.kind == fromGap)
 }
 
 // backfillEndsWait reports whether topics wait for a requested backfill. A full quarantine must not postpone
 // it, because only the backfill makes room.
-func (c *checkpointer) backfillEndsWait() bool {
-	return c.waitsOnLoss() && c.gaps.Any(func(g checkpoint.Gap) bool { return g.Requested && g.HoldsTopics() })
+func (p *parts) backfillEndsWait() bool {
+	return p.waitsOnLoss() && p.gaps.Any(func(g checkpoint.Gap) bool { return g.Requested && g.HoldsTopics() })
 }
 
 // exemptWaiting lets a backfill add as much to the quarantine as if that were empty. Waiting topics may have
@@ -84,7 +82,7 @@ func (t *term) exemptWaiting() {
 	if t.kind != fromGap && t.kind != fromLoss {
 		return
 	}
-	if w := t.checkpointer.waitingTopics(); w.All || len(w.Topics) > 0 {
+	if w := t.waitingTopics(); w.All || len(w.Topics) > 0 {
 		t.quarantine.ExemptWaiting()
 	}
 }

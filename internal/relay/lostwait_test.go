@@ -39,7 +39,7 @@ func TestWhichTopicsWait(t *testing.T) {
 			c.change(o)
 		}
 		b.relay.NoteGap(c.gap)
-		if diff := cmp.Diff(c.want, b.relay.checkpointer.waitingTopics(), cmpopts.EquateEmpty()); diff != "" {
+		if diff := cmp.Diff(c.want, b.relay.waitingTopics(), cmpopts.EquateEmpty()); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}

@@ -50,7 +50,7 @@ func (r *Relay) observeDelivery(s *health.Snapshot, t *term) {
 		s.InitialRows, s.InitialTotal = new(size.resumedAt+t.pump.turns.Load()), size.total
 	}
 	c.Pump, c.PumpBlocked = r.pumpWait(s.At), t.pump.wait.Load() != forServer
-	c.GapsDenied = r.checkpointer.unread()
+	c.GapsDenied = r.checkpointer.GapsDenied()
 	c.CommitWithheld = r.opt.Store.HeldBack()
 }
 
@@ -64,11 +64,11 @@ func (r *Relay) observeSource(s *health.Snapshot, observed slot.Observation) {
 		s.Publication = r.publication.mark()
 	}
 	if observed.Published != nil || observed.PublicationErr != nil {
-		s.PublicationOK = new(observed.PublicationErr == nil && r.confirmer.publicationError() == nil)
+		s.PublicationOK = new(observed.PublicationErr == nil && r.confirmer.PublicationError() == nil)
 	}
 	c := &s.Conditions
 	c.Unpublished = observed.SelectionErr
-	stream, confirmed := r.confirmer.current()
+	stream, confirmed := r.confirmer.Current()
 	s.SlotStreaming, s.Confirmed = stream != nil, confirmed
 	if stream != nil {
 		s.Received, s.Confirmed, s.LastServerMessage = stream.Positions()
@@ -101,7 +101,7 @@ func (r *Relay) observeFindings(s *health.Snapshot) {
 // observeAsHolder adds what only the relay that has the slot keeps up to date.
 func (r *Relay) observeAsHolder(s *health.Snapshot, t *term) {
 	s.Quarantine, s.KafkaOnly = r.census.Snapshot(), r.kafkaOnly.Summary()
-	s.CheckpointOff = r.checkpointer.whyOff()
+	s.CheckpointOff = r.checkpointer.WhyOff()
 	s.CopyOff, _ = r.copies.off()
 	s.CleanupWaits = t.cleanupWaits(&s.Sink)
 	s.Report(health.BackfillLate, r.backfills.Late(s.Gaps))

@@ -68,25 +68,21 @@ func TestCheckpointTellsOfWaitingEvents(t *testing.T) {
 		l := &left{}
 		b := withLeft(t, l)
 		b.kafka.auto = false
-		r := b.relay.checkpointer
 		b.start()
 		b.commit(row{"1", "a", "one"})
 		b.awaitRecords(1)
-		changed := func(saved time.Time) bool {
-			r.writeLock.Lock()
-			defer r.writeLock.Unlock()
-			was := r.savedAt
-			defer func() { r.savedAt = was }()
-			r.savedAt = saved
-			return r.changed(0, nil)
+		isWrittenAgain := func() bool {
+			time.Sleep(3 * checkpointInterval)
+			before := l.saves()
+			time.Sleep(2 * time.Minute)
+			return l.saves() > before
 		}
-		b.await("a checkpoint", func() bool { return !changed(time.Now()) })
-		if !changed(time.Now().Add(-time.Hour)) {
+		if !isWrittenAgain() {
 			t.Error("it is not written again while an event waits")
 		}
 		b.kafka.ack(0)
 		b.await("no event", func() bool { return !b.relay.backlog.eventsWait() })
-		if changed(time.Now().Add(-time.Hour)) {
+		if isWrittenAgain() {
 			t.Error("it is written again while nothing waits")
 		}
 	})
@@ -96,7 +92,7 @@ func TestCheckpointTellsOfWaitingEvents(t *testing.T) {
 func TestWaitingInstanceKeepsNothingOld(t *testing.T) {
 	t.Parallel()
 	b := withLeft(t, &left{})
-	b.relay.checkpointer.disable(errors.New("no right"))
+	b.relay.checkpointer.Disable(errors.New("no right"))
 	b.relay.opt.Cleanup = func() error { return errors.New("a lock") }
 	if s := b.relay.Snapshot(); s.CheckpointOff == nil || len(s.Findings) != 1 || s.Findings[0].Code != health.CleanupFailed {
 		t.Errorf("checkpoint %q, cleanup %v", s.CheckpointOff, s.Findings)

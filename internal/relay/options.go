@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -24,26 +25,20 @@ import (
 // Store is the part of checkpoint.Store that the relay uses.
 type Store interface {
 	continuity.Store
+	progress.Store
 	backfill.Store
 	audit.TopicIDStore
 	audit.DeletionStore
 	audit.KafkaOnlyStore
 
-	Load(context.Context) (*checkpoint.Checkpoint, error)
-	ClaimAfter(ctx context.Context, epoch int64, of checkpoint.Checkpoint, owner string) (*checkpoint.Checkpoint, error)
-	Save(ctx context.Context, c checkpoint.Checkpoint, fresh bool) error
-	Usable(context.Context) error
-	Hidden(context.Context) (checkpoint.Hidden, error)
 	HeldBack() error
 	WrittenUpTo(context.Context) (pglogrepl.LSN, error)
-	StandbysNeed(context.Context) (pglogrepl.LSN, error)
 	Close(context.Context)
 
 	Refilling(ctx context.Context, rows int64) error
 	Refilled(ctx context.Context, gaps []checkpoint.Gap, because string) error
 	RefillFailed(ctx context.Context, gaps []checkpoint.Gap, why string) error
 	NoteSnapshotProgress(ctx context.Context, document string) error
-	NoteAdvanced(context.Context, *checkpoint.Gap) error
 
 	Unpublished(ctx context.Context, at pglogrepl.LSN) ([]checkpoint.Gap, error)
 	NoteUnpublished(ctx context.Context, list []byte) error
@@ -56,6 +51,7 @@ type Store interface {
 // Kafka is what the relay uses of sink.Kafka beyond sink.Sink. The sink that only prints has none of it.
 type Kafka interface {
 	backfill.Kafka
+	progress.Kafka
 	quarantine.Sink
 	audit.TopicIDSink
 	audit.KafkaOnlySink
@@ -67,19 +63,16 @@ type Kafka interface {
 	HasCopies() bool
 	ExpectReuse(sink.Reuse)
 	ReplayOver(commit uint64)
-	Progress(settled uint64) map[sink.Partition]int64
-	ScanSettled(settled uint64) bool
-	Foreign() []sink.Partition
 
 	Blocking(on bool)
 	Settling(on bool)
 	SendUntil(time.Time)
+	SendWhileHeld(func() time.Time)
+	ExtendUntil(time.Time)
 	AwaitsPermission() bool
 
 	Ends() map[sink.Partition]int64
 	LookAtEnds(context.Context)
-	FindLost(context.Context) bool
-	Lost() map[sink.Partition]int64
 	Wait(sink.Waiting)
 }
 
@@ -156,8 +149,8 @@ type Options struct {
 	// InDatabase says which events the database has; certain is false where that cannot be told
 	// of the others, because the outbox tables may not be read. May be nil.
 	InDatabase func(context.Context, []dedup.OwnEvent) (there []bool, certain bool, err error)
-	// UniqueIDs reports by sink.Tag.Source whether a table's event ids are unique. If it is nil, all are.
-	UniqueIDs func(context.Context) (map[uint32]bool, error)
+	// Reuse returns the kind of each table's event ids. If it is nil, all are unique.
+	Reuse func(context.Context) (sink.Reuse, error)
 	// NewerTopics extends the search for lost events to topics that the checkpoint lacks. May be nil.
 	NewerTopics *audit.NewerTopics
 	// Timed says that no record's time is before its commit.

@@ -31,7 +31,7 @@ func (t *term) holdOverlap(left *checkpoint.Checkpoint, walEnd pglogrepl.LSN) {
 	if left.InFlightBytes == 0 && slices.ContainsFunc(left.Gaps, backfilled) {
 		to = walEnd
 	}
-	_, confirmed := t.confirmer.current()
+	_, confirmed := t.confirmer.Current()
 	t.overlap.Store(&overlap{from: cmp.Or(t.tracker.Mark(), max(confirmed, left.LSN)), to: to})
 }
 
@@ -52,9 +52,9 @@ func (t *term) skipChunks(ctx context.Context, plan *sink.Recovery, facts scanFa
 	switch {
 	case t.resumed != nil:
 		plan.Skip = chunkRanges(t.resumed, true)
-	case facts.stored == nil || facts.stored.SnapshotProgress == "" || t.checkpointer.disabled():
+	case facts.stored == nil || facts.stored.SnapshotProgress == "" || t.checkpointer.Disabled():
 	case progress == nil || t.kind == fromInitial:
-		if err := t.saveSnapshotProgress(ctx, ""); err != nil && !t.checkpointer.goOnWithout(err) {
+		if err := t.saveSnapshotProgress(ctx, ""); err != nil && !t.checkpointer.GoOnWithout(err) {
 			return err
 		}
 	case t.kind == fromStream:
@@ -81,7 +81,7 @@ func chunkRanges(progress *stored.SnapshotProgress, withOverlap bool) map[sink.P
 // forgetSnapshot is the chore that clears the snapshot's progress once the checkpoint's offsets have passed its records.
 func (c *chores) forgetSnapshot(ctx context.Context) {
 	t := c.current()
-	if !t.followsSnapshot.Load() || !t.started.Load() || !c.kafka.ScanSettled(uint64(c.checkpointer.durable())) {
+	if !t.followsSnapshot.Load() || !t.claim.Started() || !c.kafka.ScanSettled(uint64(c.checkpointer.Durable())) {
 		return
 	}
 	if t.saveSnapshotProgress(ctx, "") == nil {
@@ -92,7 +92,7 @@ func (c *chores) forgetSnapshot(ctx context.Context) {
 // overlapOffsets returns the checkpoint's offsets after a delivered snapshot. If the scan could not remember all that it
 // would read from there, it gets the newest records, because rows are read oldest first.
 func (c *chunks) overlapOffsets(ctx context.Context, left *checkpoint.Checkpoint) map[sink.Partition]int64 {
-	if left == nil || hasLostRecords(left.Gaps) || c.t.checkpointer.lossUnwritten(new(c.t.sink.Status())) {
+	if left == nil || hasLostRecords(left.Gaps) || c.t.checkpointer.LossUnwritten(new(c.t.sink.Status())) {
 		return nil
 	}
 	offsets := make(map[sink.Partition]int64)

@@ -7,11 +7,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/walpost/walpost/internal/base/ctxlock"
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -26,7 +26,11 @@ type env struct {
 	term     atomic.Pointer[term] // only the supervisor stores it
 	takeover chan error           // another relay has taken over; has room for one
 	restart  chan error           // why the session has to end, so that another one begins
+	settled  chan struct{}        // a token when something was acknowledged or a transaction has ended
 }
+
+// signalSettled wakes a caller that waits for the events in flight.
+func (e *env) signalSettled() { trySend(e.settled, struct{}{}) }
 
 // current returns the current term.
 func (e *env) current() *term { return e.term.Load() }
@@ -58,8 +62,8 @@ type parts struct {
 
 	status       *status
 	backlog      *backlog
-	confirmer    *confirmer
-	checkpointer *checkpointer
+	confirmer    *progress.Confirmer
+	checkpointer *progress.Checkpointer
 	publication  *publication
 	tables       *outboxes
 	copies       *copyCheck
@@ -74,11 +78,14 @@ type parts struct {
 	inVain       inVain
 	kafkaOnly    *audit.KafkaOnly
 	streaming    streaming.Policy
+
+	// startedSince is slot.Found.Started of the last session that had a slot.
+	startedSince atomic.Pointer[func(time.Time) (bool, error)]
 }
 
 // assemble creates the parts of a relay, and its first term.
 func assemble(opt Options) (*Relay, error) {
-	e := &env{opt: opt, log: opt.Log, now: opt.Now, takeover: make(chan error, 1), restart: make(chan error)}
+	e := &env{opt: opt, log: opt.Log, now: opt.Now, takeover: make(chan error, 1), restart: make(chan error), settled: make(chan struct{}, 1)}
 	p := &parts{env: e, status: newStatus(e), tables: newOutboxes(), copies: &copyCheck{env: e}}
 	r := &Relay{parts: p, stopping: make(chan struct{}, 1), maybeAdvanced: make(chan struct{}, 1)}
 
@@ -98,24 +105,23 @@ func assemble(opt Options) (*Relay, error) {
 		Source: opt.Backfill, Store: opt.Store, Gaps: p.gaps, Relay: scheduling{e}, Log: e.log, Now: e.now, LogRecovery: opt.LogRecovery,
 	})
 
-	// These parts refer to each other.
-	p.confirmer = &confirmer{env: e, progress: make(chan struct{}, 1)}
+	p.checkpointer, p.confirmer = progress.New(progress.Options{
+		Relay: described{p}, Store: opt.Store, Sink: p.sink, Kafka: p.kafka, Gaps: p.gaps,
+		Instance: opt.Instance, Reserve: opt.Source.Reserve, Polls: opt.Source.Polls, ConfirmNothing: opt.ConfirmNothing,
+		HasQuarantine: opt.Quarantine.Store != nil, OnOffsets: p.topicIDs.NoteProgress, OnRegained: e.restartSession, OnTakenOver: e.takenOver,
+		Log: e.log, Now: e.now,
+	})
 	p.publication = &publication{
-		env: e, status: p.status, gaps: p.gaps, backfills: p.backfills, confirmer: p.confirmer, tables: p.tables, mended: make(chan struct{}, 1),
-		attached: attachedPartitions{due: make(chan struct{}, 1)},
+		env: e, status: p.status, gaps: p.gaps, backfills: p.backfills, confirmer: p.confirmer, checkpointer: p.checkpointer, tables: p.tables,
+		mended: make(chan struct{}, 1), attached: attachedPartitions{due: make(chan struct{}, 1)},
 	}
 	p.monitor = opt.Source.NewMonitor(slot.Watcher{
-		Broken: p.confirmer.publicationBroken, Changed: p.publication.changed, Compared: p.publication.attached.compared, Shutdown: r.serverStopping,
+		Broken: p.confirmer.PublicationBroken, Changed: p.publication.changed, Compared: p.publication.attached.compared, Shutdown: r.serverStopping,
 	})
+	p.publication.monitor = p.monitor
 	p.backlog = &backlog{env: e, monitor: p.monitor, status: p.status, confirmer: p.confirmer}
-	p.checkpointer = &checkpointer{
-		env: e, sink: p.sink, kafka: p.kafka, monitor: p.monitor, status: p.status, backlog: p.backlog, confirmer: p.confirmer,
-		publication: p.publication, tables: p.tables, gaps: p.gaps, recent: &p.recent, topicIDs: p.topicIDs, writeLock: ctxlock.New(),
-	}
-	p.confirmer.limit = p.checkpointer.limit
-	p.publication.monitor, p.publication.checkpointer = p.monitor, p.checkpointer
 
 	r.chores = newChores(p)
-	e.term.Store(newTerm(p, outcome{}))
+	r.nextTerm(nil)
 	return r, nil
 }

@@ -71,7 +71,7 @@ func (p *publication) growingTo() (end pglogrepl.LSN, grows bool) {
 // passesOver says that the stream may pass over rows, or that of a successor.
 func (p *publication) passesOver() bool {
 	end, grows := p.growingTo()
-	return grows && (end == 0 || end > p.checkpointer.durable())
+	return grows && (end == 0 || end > p.checkpointer.Durable())
 }
 
 // hasPassed says that a relay at the second position has reached the end of the gap, and one at the first has not.
@@ -83,8 +83,8 @@ func (p *publication) hasPassed(from, to pglogrepl.LSN) bool {
 // beganBehind is called with the position at which a session begins. Without a checkpoint that may be an older
 // one each time, so one session has to do.
 func (p *publication) beganBehind(at pglogrepl.LSN) {
-	limit := min(at, p.checkpointer.durable())
-	if p.checkpointer.disabled() {
+	limit := min(at, p.checkpointer.Durable())
+	if p.checkpointer.Disabled() {
 		limit = math.MaxUint64
 	}
 	p.mu.Lock()

@@ -10,11 +10,15 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -127,6 +131,8 @@ func (s *sceneStream) Positions() (received, flushed pglogrepl.LSN, lastSeen tim
 
 func (s *sceneStream) HeldBack() error { return s.heldBack }
 
+func (*sceneStream) History() slot.History { return slot.History{} }
+
 type sceneStore struct {
 	left
 	heldBack error
@@ -144,11 +150,13 @@ func sceneWith(t *testing.T, names ...string) *scene {
 	s.useStore(s.store)
 	s.kafka.unanswered, s.kafka.status.LastContact = true, now
 	s.monitor.seen.Store(s.observed)
-	s.relay.confirmer.stream = s.stream
+	s.relay.confirmer.Attach(s.stream, progress.Session{Claim: s.relay.current().claim})
 	s.relay.status.connected(now.Add(-time.Hour), slot.History{})
 	s.relay.status.heard(now, now)
 	s.relay.status.caughtUp(now)
-	s.relay.current().started.Store(true)
+	if !slices.Contains(names, "scanning") && !slices.Contains(names, "hidden") {
+		s.relay.current().claim.Start()
+	}
 	s.relay.current().pump.wait.Store(forServer)
 	for _, name := range names {
 		conditions[name](s)
@@ -171,7 +179,7 @@ var conditions = map[string]func(*scene){
 	"recurring":   func(s *scene) { s.relay.status.ended(s.now, true, 0, health.Undecodable, errors.New("bad message")) },
 	"locked":      func(s *scene) { s.relay.status.locked = errors.New("a lock") },
 	"unanswered":  func(s *scene) { s.kafka.status.LastContact = time.Time{} },
-	"scanning":    func(s *scene) { s.relay.current().started.Store(false) },
+	"scanning":    func(*scene) {}, // sceneWith does not start the term
 	"silent":      func(s *scene) { s.stream.heard = s.now.Add(-time.Minute) },
 	"unacknowledged": func(s *scene) {
 		tracker := s.relay.current().tracker
@@ -185,18 +193,24 @@ var conditions = map[string]func(*scene){
 		s.store.gaps = []checkpoint.Gap{{ID: 1, Reason: checkpoint.SlotMoved}}
 		must.OK(s.t, s.relay.gaps.Reload(s.t.Context()))
 	},
-	"hidden":      func(s *scene) { s.relay.checkpointer.historyHidden.Store(true) },
+	"hidden": func(s *scene) {
+		s.store.contents.History = true
+		s.store.unreadable = fmt.Errorf("%w: %w", checkpoint.ErrNoStore, &pgconn.PgError{Code: pgerrcode.InsufficientPrivilege})
+		_, err := s.relay.checkpointer.Load(s.t.Context())
+		must.OK(s.t, err)
+		s.relay.current().claim.Start()
+	},
 	"synchronous": func(s *scene) { s.observed.Info.SyncStandby = true },
 	"stall": func(s *scene) {
 		s.relay.current().pump.wait.Store(forSink)
 		s.relay.pumpWait(s.now.Add(-time.Minute))
 	},
 	"disconnected": func(s *scene) {
-		s.relay.confirmer.stream = nil
+		s.relay.confirmer.Detach()
 		s.relay.status.set(s.now, health.Holding, health.PostgresUnreachable, errors.New("refused"))
 	},
 	"standby": func(s *scene) {
-		s.relay.confirmer.stream = nil
+		s.relay.confirmer.Detach()
 		s.relay.status.set(s.now.Add(-time.Hour), health.WaitingForSlot, health.SlotInUse, slot.ErrInUse)
 	},
 	"withheld": func(s *scene) { s.stream.heldBack = errors.New("the stream waits for a standby") },

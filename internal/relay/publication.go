@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -30,8 +31,8 @@ type publication struct {
 	status       *status
 	gaps         *continuity.Book
 	backfills    *backfill.Scheduler
-	confirmer    *confirmer
-	checkpointer *checkpointer
+	confirmer    *progress.Confirmer
+	checkpointer *progress.Checkpointer
 	tables       *outboxes
 
 	attached attachedPartitions
@@ -87,7 +88,7 @@ func (p *publication) changed(change slot.PublicationChange) {
 	}
 	if p.isClaimedByAnother() { // this relay has not noticed yet, as when it was frozen
 		p.forget()
-		if stream, _ := p.confirmer.current(); stream != nil {
+		if stream, _ := p.confirmer.Current(); stream != nil {
 			stream.Abort()
 		}
 		trySend(p.mended, struct{}{})
@@ -119,7 +120,7 @@ func (p *publication) changed(change slot.PublicationChange) {
 	if !change.Again {
 		p.set(change.Now)
 		p.backfills.Reconsider() // ask at once whether this gap can be filled
-		p.confirmer.publicationMended()
+		p.confirmer.PublicationMended()
 	}
 	trySend(p.mended, struct{}{})
 }
@@ -130,7 +131,7 @@ func (p *publication) isClaimedByAnother() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), checkpointTimeout)
 	defer cancel()
 	c, err := p.opt.Store.Load(ctx)
-	return err == nil && epochOf(c) > p.epoch.Load() && c.Owner != p.opt.Instance && !p.checkpointer.disabled()
+	return err == nil && c.Claims() > p.epoch.Load() && c.Owner != p.opt.Instance && !p.checkpointer.Disabled()
 }
 
 func (p *publication) set(expected *slot.Published) {
@@ -195,7 +196,7 @@ func (p *publication) current() *slot.Published {
 // compareCatalog runs before a session streams or gives way to a backfill. The first call, also after a yield, records a
 // gap for each change since the checkpoint was written. The monitor finds the later changes.
 func (p *publication) compareCatalog(now *slot.Published, session *resume) {
-	p.epoch.Store(epochOf(session.stored))
+	p.epoch.Store(session.stored.Claims())
 	if c := session.stored; c != nil && c.SystemID == session.found.SystemID {
 		p.tables.recall(c.Tables, p.opt.Translator.Lookup)
 	}

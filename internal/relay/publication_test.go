@@ -359,7 +359,8 @@ func TestI9ChangeWhileACheckpointIsWritten(t *testing.T) {
 	store.meanwhile = func() {
 		r.publication.changed(slot.PublicationChange{Err: before.Changed(now), Before: &slot.Info{CurrentLSN: 0x300}, After: 0x400, Now: now})
 	}
-	r.current().claim.held, r.publication.expected = true, before
+	r.holdCheckpoint()
+	r.publication.expected = before
 	r.gaps.Note(checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged})
 	for range 2 {
 		must.OK(t, r.write(t.Context(), 0x500, nil))

@@ -278,7 +278,7 @@ func (p *pump) handleCommit(t *decoder.Transaction) {
 func (p *pump) seal(end pglogrepl.LSN) {
 	p.proof.newest.End = end
 	if p.tracker.Seal(p.last.tx, end) {
-		p.term.confirmer.confirm()
+		p.term.confirmer.Confirm()
 	}
 	p.last.tx = 0
 }
@@ -286,7 +286,7 @@ func (p *pump) seal(end pglogrepl.LSN) {
 // advanceIdle notes between transactions that everything below lsn has been received (I4).
 func (p *pump) advanceIdle(lsn pglogrepl.LSN) {
 	if p.tracker.Idle(lsn) {
-		p.term.confirmer.confirm()
+		p.term.confirmer.Confirm()
 	}
 	if !p.term.pending() {
 		p.term.backlog.caughtUp(lsn)

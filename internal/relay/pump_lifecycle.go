@@ -87,7 +87,7 @@ func (p *pump) discardRest() {
 // endTransaction wakes a drain that waits for the end of the current transaction.
 func (p *pump) endTransaction() {
 	p.inTransaction.Store(false)
-	p.term.confirmer.signal()
+	p.term.signalSettled()
 }
 
 // describeStreamError adds the current transaction to the error of a server that cannot send a row.

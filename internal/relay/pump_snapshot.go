@@ -14,10 +14,12 @@ import (
 )
 
 // timeColumnFinder is backfill.Rows.TimeColumn.
-type timeColumnFinder func(context.Context, *slot.Definition) (int, error)
+type timeColumnFinder func(context.Context, *slot.Definition) (slot.TimeColumn, error)
 
 // noTimeColumn is the finder of the initial snapshot, whose records get no row time.
-func noTimeColumn(context.Context, *slot.Definition) (int, error) { return -1, nil }
+func noTimeColumn(context.Context, *slot.Definition) (slot.TimeColumn, error) {
+	return slot.TimeColumn{Index: -1}, nil
+}
 
 // snapshot starts the term and submits the selected rows, as if one transaction had inserted them.
 func (p *pump) snapshot(
@@ -37,7 +39,7 @@ func (p *pump) snapshot(
 	defer p.wait.Store(forServer)
 
 	history, start := rows.History(), rows.Start()
-	stored, err := p.term.checkpointer.load(waiting)
+	stored, err := p.term.checkpointer.Load(waiting)
 	if err != nil {
 		return s.result, err
 	}

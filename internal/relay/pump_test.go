@@ -84,9 +84,9 @@ func TestNoReleaseAfterTheDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)
 		b.start()
-		b.await("the stream", b.relay.confirmer.onProvenStream)
-		stream, _ := b.relay.confirmer.current()
-		if !b.relay.drain(t.Context(), b.relay.current(), stream) {
+		b.await("the stream", b.relay.confirmer.OnProvenStream)
+		stream, _ := b.relay.confirmer.Current()
+		if !b.relay.drain(t.Context(), b.relay.current(), stream.(Stream)) {
 			t.Fatal("nothing is pending, and the drain is not complete")
 		}
 		if _, ok := (quarantineTerm{b.relay.current()}).BeginRelease(1); ok {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 )
 
@@ -32,7 +33,7 @@ func (r *Relay) releaseQuarantine(delivery, intake context.Context) {
 		case <-tick.C:
 		}
 		if err := r.current().quarantine.ReleaseDue(delivery, intake, &state); err != nil {
-			r.takenOver(&TakenOverError{err})
+			r.takenOver(&progress.TakenOverError{Err: err})
 			return
 		}
 	}
@@ -42,19 +43,19 @@ func (r *Relay) releaseQuarantine(delivery, intake context.Context) {
 // for it. One that began after the drain would be cut off, and the stop would fail.
 func (t *term) endReleases() {
 	t.releasesEnded.Store(true)
-	t.confirmer.whileProven(func() {}) // waits for BeginRelease
+	t.confirmer.WhileProven(func() {}) // waits for BeginRelease
 }
 
 // quarantineTerm implements quarantine.Term, which documents the methods.
 type quarantineTerm struct{ *term }
 
-func (t quarantineTerm) CheckpointOff() bool       { return t.checkpointer.disabled() }
+func (t quarantineTerm) CheckpointOff() bool       { return t.checkpointer.Disabled() }
 func (t quarantineTerm) WentBackAt() pglogrepl.LSN { return t.compare.End() }
 func (t quarantineTerm) HoldsLostTopics() bool     { return t.holdsLostTopics() }
 func (t quarantineTerm) PassesWaitingTopics() bool {
-	return t.kind == fromLoss && t.checkpointer.waitsOnLoss()
+	return t.kind == fromLoss && t.waitsOnLoss()
 }
-func (t quarantineTerm) Proven() bool         { return t.confirmer.onProvenStream() }
+func (t quarantineTerm) Proven() bool         { return t.confirmer.OnProvenStream() }
 func (t quarantineTerm) Replayed() bool       { return t.replayed.Load() }
 func (t quarantineTerm) Replaying() bool      { return t.replaying() }
 func (t quarantineTerm) Ended() bool          { return t.ended() }
@@ -65,13 +66,13 @@ func (t quarantineTerm) PumpProgress() (turns uint64, blocked bool) {
 }
 
 func (t quarantineTerm) NoteStandbyRow(ctx context.Context) error {
-	return t.confirmer.noteStandbyRow(ctx)
+	return t.confirmer.NoteStandbyRow(ctx)
 }
 
 func (t quarantineTerm) CheckHidden(ctx context.Context, cause error) error {
 	hidden, err := t.opt.Store.Hidden(ctx)
 	if err == nil && hidden.Quarantine {
-		return hiddenError(cause)
+		return progress.HiddenError(cause)
 	}
 	return err
 }
@@ -79,7 +80,7 @@ func (t quarantineTerm) CheckHidden(ctx context.Context, cause error) error {
 // BeginRelease adds the transaction after all others. Nothing later is confirmed, and no session ends
 // cleanly, until it is settled.
 func (t quarantineTerm) BeginRelease(events int) (tx uint32, ok bool) {
-	t.confirmer.whileProven(func() {
+	t.confirmer.WhileProven(func() {
 		if t.releasesEnded.Load() || t.ended() {
 			return
 		}
@@ -94,9 +95,9 @@ func (t quarantineTerm) BeginRelease(events int) (tx uint32, ok bool) {
 
 func (t quarantineTerm) EndRelease(tx uint32, events int) {
 	if _, moved := t.tracker.Done(tx, events); moved {
-		t.confirmer.confirm()
+		t.confirmer.Confirm()
 	}
-	t.confirmer.signal()
+	t.signalSettled()
 }
 
 func (t quarantineTerm) StartOver() {
@@ -105,7 +106,7 @@ func (t quarantineTerm) StartOver() {
 
 func (t quarantineTerm) Stop(err error) {
 	if errors.Is(err, checkpoint.ErrTakenOver) {
-		err = &TakenOverError{err}
+		err = &progress.TakenOverError{Err: err}
 	}
 	t.takenOver(err)
 }

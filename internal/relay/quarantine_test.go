@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -154,7 +155,7 @@ func TestNothingIsReleasedBeforeTheClaim(t *testing.T) {
 func TestNothingIsReleasedWhileKafkaIsRead(t *testing.T) {
 	t.Parallel()
 	r := withLeft(t, &left{}).relay
-	r.confirmer.stream = &stream{}
+	r.confirmer.Attach(&stream{server: &server{}}, progress.Session{Claim: r.current().claim})
 	q := quarantineTerm{r.current()}
 	tx, ok := q.BeginRelease(1)
 	if !ok {

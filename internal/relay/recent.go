@@ -15,8 +15,8 @@ import (
 type recent struct {
 	commit atomic.Uint64 // of the newest event that was handed over
 	xid    atomic.Uint64 // with the number of its table in the upper half
-	next   writtenBy     // waits until it is published; guarded by checkpointer.writeLock
-	list   []string      // "xid schema.table"; guarded by checkpointer.writeLock
+	next   writtenBy     // waits until it is published; guarded by the checkpointer's lock
+	list   []string      // "xid schema.table"; guarded by the checkpointer's lock
 	rows   audit.NewestRows
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/progress"
 )
 
 // Relay is one slot's relay, and the supervisor of its terms. Create it with New, then call Run once.
@@ -41,7 +42,7 @@ func New(opt Options) (*Relay, error) {
 		opt.DrainTimeout = 20 * time.Second
 	}
 	if opt.Source.Reserve == 0 {
-		opt.Source.Reserve = reserve
+		opt.Source.Reserve = progress.DefaultReserve
 	}
 	if opt.Log == nil {
 		opt.Log = zap.NewNop()
@@ -108,7 +109,7 @@ func (r *Relay) Run(intake, hard context.Context) error {
 	}
 	r.leaveGaps(context.WithoutCancel(hard))
 	r.status.set(r.now(), health.Stopped, health.Code{}, nil)
-	_, confirmed := r.confirmer.current()
+	_, confirmed := r.confirmer.Current()
 	fields := []zap.Field{zap.Uint64("published", r.status.published.Load())}
 	if confirmed > 0 { // otherwise this run knows of none, and the one before it told
 		fields = append(fields, zap.Stringer("confirmed_lsn", confirmed))

@@ -38,7 +38,7 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 	t := r.term
 	r.found = found
 	if found.Started != nil {
-		t.checkpointer.startedSince.Store(&found.Started)
+		t.startedSince.Store(&found.Started)
 	}
 	if r.stored, err = r.loading.checkpoint(); err != nil {
 		return 0, false, err
@@ -80,8 +80,8 @@ func (r *resume) At(found slot.Found) (from pglogrepl.LSN, delivered bool, err e
 // prior collects what is known from before a session.
 func (t *term) prior(stored *checkpoint.Checkpoint) *continuity.Prior {
 	p := &continuity.Prior{
-		Stored: stored, Last: t.pump.proof.newest, MaxConfirmed: t.confirmer.newest(), GapEnd: t.gapEnd, BackfilledTo: t.inherited.backfilledTo,
-		Reserve: t.opt.Source.Reserve, Polls: t.opt.Source.Polls, UnrecordedFrom: pglogrepl.LSN(t.checkpointer.unrecordedFrom.Load()),
+		Stored: stored, Last: t.pump.proof.newest, MaxConfirmed: t.confirmer.Newest(), GapEnd: t.gapEnd, BackfilledTo: t.inherited.backfilledTo,
+		Reserve: t.opt.Source.Reserve, Polls: t.opt.Source.Polls, UnrecordedFrom: t.checkpointer.UnrecordedFrom(),
 	}
 	if s := t.suspicion(); !t.opt.Source.Polls { // a cursor is restored with the rows
 		p.Restored = s.restored && !s.slotKnown
@@ -89,10 +89,10 @@ func (t *term) prior(stored *checkpoint.Checkpoint) *continuity.Prior {
 			p.LostQuarantine = s.quarantinedTo
 		}
 	}
-	if claim := t.checkpointer.lastClaim.Load(); claim != nil {
+	if claim := t.checkpointer.LastClaim(); claim != nil {
 		p.Claim = *claim
 	}
-	if t.started.Load() || t.inherited.resume != nil && t.attachedAt.Load() == nil {
+	if t.claim.Started() || t.inherited.resume != nil && t.attachedAt.Load() == nil {
 		h := t.status.history()
 		p.SystemID, p.Timeline = h.SystemID, h.Timeline
 	}

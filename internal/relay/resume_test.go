@@ -98,12 +98,13 @@ func TestProgressEndsWithItsSession(t *testing.T) {
 	t.Parallel()
 	l := &left{save: errors.New("the server is away")}
 	r := withLeft(t, l).relay
-	r.current().claim.held = true
+	r.holdCheckpoint()
 	if err := r.write(t.Context(), 100, map[sink.Partition]int64{{Topic: "t"}: 15}); err == nil {
 		t.Fatal("it was saved")
 	}
 	l.save = nil
-	r.nextTerm(nil).claim.held = true
+	r.nextTerm(nil)
+	r.holdCheckpoint()
 	must.OK(t, r.write(t.Context(), 50, nil))
 	if diff := cmp.Diff([]string{"0/32 map[]"}, l.saved); diff != "" {
 		t.Errorf("saved (-want +got):\n%s", diff)

@@ -13,20 +13,19 @@ import (
 // queries the catalog only if events will be compared, which they usually are not after a clean shutdown.
 func (t *term) expectReuse(ctx context.Context, from origin, entries *checkpoint.InQuarantine) error {
 	hasEntries := entries != nil && (!entries.Empty || len(entries.Decided) > 0)
-	if t.opt.UniqueIDs == nil || t.opt.Source.Messages || !from.tables && !hasEntries && !t.kafka.HasCopies() {
+	if t.opt.Reuse == nil || t.opt.Source.Messages || !from.tables && !hasEntries && !t.kafka.HasCopies() {
 		return nil
 	}
 	call, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	unique, err := t.opt.UniqueIDs(call)
+	reuse, err := t.opt.Reuse(call)
 	if ctx.Err() != nil { // the relay stops or has lost the stream, and the next term asks again
 		return context.Cause(ctx)
 	}
 	if err != nil { // I10
 		t.log.Warn("cannot determine whether event ids are unique; events that Kafka has may be duplicated", zap.Error(err))
-		unique = map[uint32]bool{0: false} // the tables without an entry count alike
+		reuse = sink.Reuse{0: sink.ReusedIDs} // the tables without an entry count alike
 	}
-	reuse := sink.Reuse{Unique: unique}
 	t.kafka.ExpectReuse(reuse)
 	t.quarantine.ExpectReuse(reuse)
 	return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
@@ -37,16 +38,8 @@ type scanFacts struct {
 // scanPlan is the scan, and what follows from it for the stored checkpoint.
 type scanPlan struct {
 	sink.Recovery
-	// producers are those of the checkpoint, if it counts.
-	producers []checkpoint.Producer
-	// otherHistory says that the checkpoint is of another server or Kafka cluster, and is to be replaced.
-	otherHistory bool
-	// otherServer says that its position is not one of this server.
-	otherServer bool
-	// keepOffsets says that its offsets hold all the same.
-	keepOffsets bool
-	// inFlight is the checkpoint's InFlightBytes while it covers both the scanned records and this term's.
-	inFlight int64
+	// stored says what follows for the checkpoint.
+	stored progress.Scan
 }
 
 // planScan is a pure function of the facts.
@@ -57,19 +50,20 @@ func planScan(f scanFacts) scanPlan {
 		missing := stored.ParseInVain(c.InVain)
 		plan.InVain.Coordinator, plan.InVain.Leader, plan.InVain.Topics = missing.TransactionCoordinator, missing.Leader, missing.DeletedTopics
 		// A position that the server does not have must not stay until the WAL has grown to it.
-		plan.otherServer = c.LSN > f.history.LSN || c.SystemID != f.history.SystemID
+		plan.stored.OtherServer = c.LSN > f.history.LSN || c.SystemID != f.history.SystemID
 	}
 	switch {
 	case f.kafkaMoved, c != nil && c.SystemID != f.history.SystemID && !c.Original:
-		plan.otherHistory = true
+		plan.stored.OtherHistory = true
 	case c != nil:
 		maps.Copy(plan.Offsets, c.Offsets)
-		plan.producers = c.Producers
+		plan.Writes = c.Writes
+		plan.stored.Producers = c.Producers
 		// After pg_upgrade the offsets still show what Kafka has lost meanwhile.
-		plan.otherHistory = plan.otherServer
-		plan.keepOffsets = plan.otherHistory
+		plan.stored.OtherHistory = plan.stored.OtherServer
+		plan.stored.KeepOffsets = plan.stored.OtherHistory
 	}
-	plan.Producers = slices.Concat(plan.producers, f.unstored)
+	plan.Producers = slices.Concat(plan.stored.Producers, f.unstored)
 	for p, offset := range f.older {
 		if own, ok := plan.Offsets[p]; !ok || offset < own {
 			plan.Offsets[p] = offset
@@ -79,50 +73,34 @@ func planScan(f scanFacts) scanPlan {
 		}
 	}
 	switch {
-	case f.unordered, plan.otherHistory, len(f.unstored) > 0:
+	case f.unordered, plan.stored.OtherHistory, len(f.unstored) > 0:
 	case len(plan.Offsets) == 0: // no relay has published yet
-		plan.inFlight = f.buffer
+		plan.stored.InFlightBytes = f.buffer
 	case c != nil && c.InFlightBytes > 0:
 		plan.InFlightBytes = c.InFlightBytes
-		plan.inFlight = max(c.InFlightBytes, f.buffer)
+		plan.stored.InFlightBytes = max(c.InFlightBytes, f.buffer)
 	}
+	// The next term scans what a backfill sends, so it needs the backfill's offsets in place of the dropped ones.
+	plan.stored.KeepOffsets = plan.stored.KeepOffsets || len(f.older) > 0
+	plan.stored.Offsets = plan.Offsets
 	return plan
 }
 
 // adoptScan plans the scan, and lets the term write checkpoints from here on.
-func (t *term) adoptScan(facts scanFacts, cluster string, claimLater func(context.Context) error) scanPlan {
-	c, stored := t.checkpointer, facts.stored
-	c.writeLock.Lock()
-	defer c.writeLock.Unlock()
+func (t *term) adoptScan(facts scanFacts, cluster string, taken progress.Taken) scanPlan {
 	if t.inherited.suspicion.restored {
-		facts.unstored = c.producers
+		facts.unstored = t.checkpointer.Producers()
 	}
 	plan := planScan(facts)
 	plan.IgnoreTraces = t.opt.Connector
+	plan.EstimatedCommits = t.opt.Source.Polls
 	ids := route.SchemaIDsOf(t.opt.Translator)
 	plan.SchemaIDs = ids.Redundant
 	plan.VaryingIDs = ids.Varying
-	if !facts.kafkaMoved && stored != nil && stored.SystemID != facts.history.SystemID && !plan.keepOffsets {
-		t.log.Warn("ignoring a checkpoint from another database cluster", zap.String("system_id", stored.SystemID))
+	if c := facts.stored; !facts.kafkaMoved && c != nil && c.SystemID != facts.history.SystemID && !c.Original {
+		t.log.Warn("ignoring a checkpoint from another database cluster", zap.String("system_id", c.SystemID))
 	}
-	c.otherHistory = c.otherHistory || plan.otherHistory
-	c.otherServer = c.otherServer || plan.otherServer
-	// The next term scans what a backfill sends, so it needs the backfill's offsets in place of the dropped ones.
-	if plan.keepOffsets || c.otherHistory && len(facts.older) > 0 {
-		t.claim.unsaved = maps.Clone(plan.Offsets)
-	}
-	if stored != nil && stored.Timeline != facts.history.Timeline {
-		c.otherTimeline = true
-		c.confirmLimit.Store(confirmNone)
-	}
-	switch {
-	case cluster != "":
-		c.cluster = cluster
-	case stored != nil && c.cluster == "":
-		c.cluster = stored.KafkaCluster // it may get its id later, and be another one
-	}
-	t.claim.held, t.claim.later, c.producers = claimLater == nil, claimLater, plan.producers
-	t.claim.inFlight = plan.inFlight
+	t.checkpointer.Adopt(taken, plan.stored, facts.history, cluster)
 	return plan
 }
 
@@ -161,12 +139,12 @@ func (t *term) afterOtherTool(ctx context.Context, plan *scanPlan, stored *check
 	if t.opt.Predecessor == nil {
 		return nil
 	}
-	since, published := t.opt.Predecessor(), lsnOf(stored) > 0
+	since, published := t.opt.Predecessor(), stored.Position() > 0
 	// A snapshot's first attempt stores those offsets, but cannot lower the ones that an earlier stream has left.
-	if t.resumed != nil && !published || t.followsSnapshot.Load() && lsnOf(stored) < t.inherited.overlapEnd {
+	if t.resumed != nil && !published || t.followsSnapshot.Load() && stored.Position() < t.inherited.overlapEnd {
 		return nil
 	}
-	if since == nil || published && len(plan.producers) > 0 && !since.All {
+	if since == nil || published && len(plan.stored.Producers) > 0 && !since.All {
 		return nil // in the second case a relay has come to the end of what the tool left
 	}
 	// A takeover leaves no producers: the other tool has published since our offsets, which may be weeks
@@ -212,9 +190,7 @@ func (t *term) forgottenTopics(facts scanFacts) *dedup.Since {
 	if !t.inherited.suspicion.restored && !facts.kafkaMoved {
 		return nil
 	}
-	t.checkpointer.mu.Lock()
-	topics := maps.Clone(t.checkpointer.topics)
-	t.checkpointer.mu.Unlock()
+	topics := t.checkpointer.Topics()
 	since := &dedup.Since{Topics: func(name string) bool { return topics[name] }}
 	if c := facts.stored; c != nil && !c.SavedAt.IsZero() {
 		since.Time = c.SavedAt.Add(-continuity.ClockDifference)
@@ -238,6 +214,7 @@ func (t *term) widen(ctx context.Context, plan *sink.Recovery, w widening) error
 	if plan.Admit != nil {
 		t.kafka.AdmitScanned(ctx, plan, found)
 	}
+	plan.Exact = false
 	for p, offset := range found {
 		if own, ok := plan.Offsets[p]; !ok || w.lower && offset <= own || w.raise && offset > own {
 			plan.Offsets[p] = offset
@@ -250,15 +227,15 @@ func (t *term) widen(ctx context.Context, plan *sink.Recovery, w widening) error
 	}
 	t.log.Info("scanning Kafka for events that another relay has delivered", zap.Int("partitions", len(found)), zap.Bool("all", w.since.All), zap.Time("since", w.since.Time))
 	c := t.checkpointer
-	if c.disabled() || len(found) == 0 {
+	if c.Disabled() || len(found) == 0 {
 		return nil
 	}
 	if len(plan.Inherited) > 0 {
-		c.writeLock.Lock()
-		c.producers = nil // the next relay could not tell which partitions they are
-		c.writeLock.Unlock()
+		if err := c.SetProducers(ctx, nil); err != nil { // the next relay could not tell which partitions they are
+			return err
+		}
 	}
-	if err := c.write(ctx, t, t.tracker.Mark(), plan.Admitted(plan.Offsets)); err != nil && !c.goOnWithout(err) {
+	if err := c.Write(ctx, t.claim, t.tracker.Mark(), plan.Admitted(plan.Offsets)); err != nil && !c.GoOnWithout(err) {
 		return err
 	}
 	return nil

@@ -72,8 +72,8 @@ func TestPlanScanInFlight(t *testing.T) {
 		"another Kafka":        {scanFacts{stored: published(8), kafkaMoved: true}, 0, 0},
 	} {
 		test.facts.buffer = 8
-		if plan := planScan(test.facts); plan.InFlightBytes != test.used || plan.inFlight != test.stored {
-			t.Errorf("%s: uses %d and stores %d, want %d and %d", name, plan.InFlightBytes, plan.inFlight, test.used, test.stored)
+		if plan := planScan(test.facts); plan.InFlightBytes != test.used || plan.stored.InFlightBytes != test.stored {
+			t.Errorf("%s: uses %d and stores %d, want %d and %d", name, plan.InFlightBytes, plan.stored.InFlightBytes, test.used, test.stored)
 		}
 	}
 }

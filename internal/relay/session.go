@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/progress"
 )
 
 // errStreamLost ends a pump that waits for something other than the stream.
@@ -23,13 +24,13 @@ var errStreamLost = fmt.Errorf("the connection to PostgreSQL was lost: %w", net.
 // session runs one replication session of a term until it fails or intake ends; then it drains. It
 // returns nil only after a clean drain.
 func (r *Relay) session(intake, delivery context.Context, t *term) error {
-	if r.gaps.Unwritten() && !r.checkpointer.disabled() {
+	if r.gaps.Unwritten() && !r.checkpointer.Disabled() {
 		// Then this session begins with what is missing, and not with what came after it.
 		if err := r.gaps.Sync(intake); err != nil && !pg.IsNoPrimary(err) { // the supervisor reports an outage
 			r.log.Warn("cannot write gap records", zap.Error(err))
 		}
 	}
-	loading := r.checkpointer.loading(intake)
+	loading := r.loadCheckpoint(intake)
 	defer loading.end()
 	if err := failpoint.Fail("relay.before-open"); err != nil {
 		return err
@@ -44,7 +45,7 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 	}
 	left, err := loading.checkpoint()
 	if err == nil {
-		err = r.checkpointer.unchanged(intake, left, begin.answer.Gap)
+		err = r.checkpointer.CheckUnchanged(intake, left, begin.answer.Gap)
 	}
 	if err != nil {
 		stream.Abort()
@@ -62,7 +63,7 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 	r.streamed = true
 	defer r.status.disconnected()
 	defer r.gaps.StreamBegan(0) // the next slot may be another one
-	defer r.confirmer.detach()
+	defer r.confirmer.Detach()
 
 	// If the relay is to stop, stream ends the session in good order.
 	if errors.Is(r.checkGaps(intake), backfill.ErrDue) {
@@ -100,10 +101,11 @@ func (r *Relay) attach(t *term, stream Stream, session *resume) {
 	}
 	if before := r.status.history(); r.kafka != nil && before.SystemID != "" && before.Timeline != h.Timeline {
 		r.backfills.Reconsider() // the new server may lack a request made on the old one
-		r.checkpointer.timelineChanged()
+		r.checkpointer.TimelineChanged()
 	}
+	r.checkpointer.RepeatLostSaves(session.stored)
 	compares := r.beganAdvanced(session, h.LSN)
-	r.confirmer.attach(stream, session)
+	r.confirmer.Attach(stream, progress.Session{Claim: t.claim, Found: session.found, Stored: session.stored.Position(), Fresh: session.fresh, Unproven: answer.Proof})
 	r.status.connected(r.now(), h)
 	r.status.began(r.now(), session.stored)
 	if compares { // after the status shows that we have the slot
@@ -113,8 +115,8 @@ func (r *Relay) attach(t *term, stream Stream, session *resume) {
 	case <-r.stopping: // that was the server before
 	default:
 	}
-	r.confirmer.confirm()
-	if r.confirmer.publicationError() != nil || r.publication.outdated.Load() {
+	r.confirmer.Confirm()
+	if r.confirmer.PublicationError() != nil || r.publication.outdated.Load() {
 		stream.Abort() // the monitor found that before there was a stream to end
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/streaming"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -68,14 +69,11 @@ func (s Source) describeGap(g *checkpoint.Gap) {
 // Stream is the part of slot.Stream that the relay uses.
 type Stream interface {
 	Receive() (slot.Message, error)
-	Confirm(pglogrepl.LSN)
-	Positions() (received, flushed pglogrepl.LSN, lastSeen time.Time)
-	History() slot.History
+	progress.Stream
 	Published() *slot.Published
-	WALEnd() pglogrepl.LSN
-	HeldBack() error // why the server withholds events, or nil
+	// HeldUntil returns the time until which no other instance can take the source, or zero if there is no limit.
+	HeldUntil() time.Time
 	Close(context.Context) error
-	Abort()
 	Done() <-chan struct{} // closed when the connection is gone
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -259,7 +260,7 @@ func TestAnotherRelayBeforeTheClaim(t *testing.T) {
 				if diff := cmp.Diff(test.want, l.noted()); diff != "" {
 					t.Errorf("calls (-want +got):\n%s", diff)
 				}
-				if _, err := b.relay.current().claimCheckpoint(t.Context(), checkpoint.AnyEpoch, slot.History{}, "k", test.read); err != nil || b.relay.checkpointer.lastClaim.Load().Uncontested {
+				if _, err := b.relay.checkpointer.Take(t.Context(), slot.History{}, "k", test.read); !errors.Is(err, progress.ErrClaimedBetween) || b.relay.checkpointer.LastClaim().Uncontested {
 					t.Errorf("no other relay has claimed the checkpoint: %v", err)
 				}
 			})

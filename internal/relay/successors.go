@@ -72,7 +72,7 @@ func (t *term) tablesToPostpone(ctx context.Context, gaps []checkpoint.Gap) (p p
 	defer cancel()
 	err = t.monitor.LookBehind(ctx, math.MaxUint64) // the drop may be newer than the last check
 	p.tables = t.successorsAhead(names)
-	return p, cmp.Or(t.confirmer.publicationError(), err)
+	return p, cmp.Or(t.confirmer.PublicationError(), err)
 }
 
 // successorsAhead returns those successors of the dropped tables that the stream has yet to reach.

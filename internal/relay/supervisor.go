@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
@@ -18,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -110,16 +112,18 @@ func (r *Relay) supervise(intake, delivery context.Context) error {
 // attempt publishes the initial snapshot and the due backfill, each in a term of its own, and then streams.
 func (r *Relay) attempt(intake, delivery context.Context) error {
 	r.streamed = false
-	r.checkpointer.follow()
+	if follows := r.opt.Source.Follows; follows != nil && follows() > 0 {
+		r.checkpointer.FollowTimeline()
+	}
 	if r.opt.Source.Locate != nil {
 		if err := r.opt.Source.Locate(intake); err != nil {
 			return err
 		}
 	}
 	if r.publication.outdated.Load() {
-		r.confirmer.publicationMended() // the monitor would never report the repair, and the session checks for itself
+		r.confirmer.PublicationMended() // the monitor would never report the repair, and the session checks for itself
 	}
-	if err := r.confirmer.publicationError(); err != nil {
+	if err := r.confirmer.PublicationError(); err != nil {
 		return err
 	}
 	if r.current().spent() {
@@ -137,15 +141,19 @@ func (r *Relay) attempt(intake, delivery context.Context) error {
 // nextTerm ends the current term and begins another. Nothing may be in flight. amend, which may be nil,
 // adds to the outcome what only the caller knows.
 func (r *Relay) nextTerm(amend func(*outcome)) *term {
-	r.checkpointer.writeLock.Lock() // no checkpoint is written across the change
-	defer r.checkpointer.writeLock.Unlock()
-	o := r.current().outcome()
-	if amend != nil {
-		amend(&o)
-	}
-	t := newTerm(r.parts, o)
-	r.term.Store(t)
-	return t
+	r.checkpointer.Renew(func(replacement map[checkpoint.Partition]int64) *progress.Claim {
+		var o outcome
+		if last := r.current(); last != nil {
+			o = last.outcome()
+		}
+		if amend != nil {
+			amend(&o)
+		}
+		t := newTerm(r.parts, o, replacement)
+		r.term.Store(t)
+		return t.claim
+	})
+	return r.current()
 }
 
 // react handles the end of an attempt. It returns how long to wait before the next one, or the error with
@@ -164,12 +172,12 @@ func (r *Relay) react(intake, delivery context.Context, cause error, pace *pacin
 	case changesProtocol(cause):
 		r.noteProtocolChange(cause)
 		return 0, nil
-	case errors.Is(cause, errAnotherKafka), errors.Is(cause, errRegained):
+	case errors.Is(cause, errAnotherKafka), errors.Is(cause, progress.ErrRegained):
 		return 0, r.reclaim(intake, delivery, cause)
 	case startOver != nil:
 		return 0, r.startOver(intake, delivery, startOver)
 	}
-	if broken := r.confirmer.publicationError(); broken != nil {
+	if broken := r.confirmer.PublicationError(); broken != nil {
 		r.publication.noteUnpublished(intake, cause) // the session may have found another table than the monitor did
 		cause = broken                               // the stream was closed for this
 		r.publication.noteUnpublished(intake, cause)
@@ -182,7 +190,11 @@ func (r *Relay) react(intake, delivery context.Context, cause error, pace *pacin
 		r.status.set(r.now(), health.Holding, health.Publication, cause)
 		return pace.passing.Next(), nil
 	}
-	return r.fail(intake, t, cause, pace)
+	wait, err := r.fail(intake, t, cause, pace)
+	if err != nil && continuity.SlotGoneReason(cause) != "" {
+		t.deliverBeforeExit(intake, delivery)
+	}
+	return wait, err
 }
 
 // prepareBackfill requests the backfill for which a session has ended.
@@ -204,13 +216,13 @@ func (r *Relay) prepareBackfill(ctx context.Context, cause error, pace *pacing) 
 // reclaim begins a new term because another Kafka cluster answers, or the checkpoint is usable again.
 func (r *Relay) reclaim(intake, delivery context.Context, cause error) error {
 	t := r.current()
-	r.checkpointer.noteKafkaMoved(nil, r.sink.Status().Cluster, t.tracker.Mark()) // shown while the rest is delivered
+	r.checkpointer.NoteKafkaMoved(nil, r.sink.Status().Cluster, t.tracker.Mark()) // shown while the rest is delivered
 	if err := t.settleAll(intake, delivery); err != nil {
 		return err
 	}
 	r.nextTerm(nil)
-	if errors.Is(cause, errRegained) {
-		r.checkpointer.noteWritten()
+	if errors.Is(cause, progress.ErrRegained) {
+		r.checkpointer.Enable()
 	}
 	return nil
 }
@@ -219,8 +231,9 @@ func (r *Relay) reclaim(intake, delivery context.Context, cause error) error {
 // delivered first: it was committed once, even if the server does not have it any more.
 func (r *Relay) startOver(intake, delivery context.Context, cause *continuity.StartOverError) error {
 	t := r.current()
-	if cause.Moved && r.checkpointer.disabled() && t.hasSuspendedEvents() {
-		return ErrReplaced // without a checkpoint, only the slot shows a successor
+	// Without a checkpoint, only the slot shows a successor.
+	if cause.Moved && t.hasEventsInFlight() && (r.checkpointer.Disabled() || errors.Is(t.checkClaim(intake), ErrReplaced)) {
+		return ErrReplaced
 	}
 	if err := t.settleAll(intake, delivery); err != nil {
 		return err
@@ -246,7 +259,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 		cause = cmp.Or(r.findClone(ctx), cause)
 	}
 	kind := classify(cause)
-	if kind.action == waitForSlot && !errors.Is(cause, slot.ErrOwnSender) && t.hasSuspendedEvents() {
+	if kind.action == waitForSlot && !errors.Is(cause, slot.ErrOwnSender) && t.hasEventsInFlight() {
 		return 0, ErrReplaced
 	}
 	if kind.reason != health.Clone {
@@ -254,7 +267,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 	}
 	pace.noTable = pace.noTable || errors.Is(cause, tables.ErrNoTable)
 	neverCompared := r.publication.current() == nil && !r.publication.outdated.Load()
-	if neverCompared && !r.initialFound && !pace.noTable && kind.setup && !r.checkpointer.hasPublished {
+	if neverCompared && !r.initialFound && !pace.noTable && kind.setup && !r.checkpointer.HasPublished() {
 		return 0, cause // nothing was ever published: the set-up is at fault
 	}
 	waiting := r.status.is(kind.state, kind.reason)
@@ -262,7 +275,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 	r.status.set(since, kind.state, kind.reason, cause)
 	if kind.action == waitForSlot || kind.action == awaitAnnouncement {
 		t.yielded = true
-		if !r.checkpointer.disabled() { // without a checkpoint, only the monitor can notice a change meanwhile
+		if !r.checkpointer.Disabled() { // without a checkpoint, only the monitor can notice a change meanwhile
 			r.publication.forget()
 		}
 	}
@@ -326,7 +339,7 @@ func (r *Relay) noteSlotGone(ctx context.Context, cause error) {
 		return // nothing shows that there was a slot, or nothing can be written
 	}
 	detail := cause.Error()
-	if !r.opt.Source.Polls && uint64(c.LSN) < r.checkpointer.saved.Load() { // the next relay cannot know that
+	if !r.opt.Source.Polls && c.LSN < r.checkpointer.Saved() { // the next relay cannot know that
 		detail += "; the database also lacks what the relay had written to it, as after a restore, so Kafka may have events that it has lost"
 		r.log.Warn("Kafka may have events that the database has lost", zap.Time("newest_event", r.status.newestEvent()), zap.Time("checkpoint_saved", c.SavedAt),
 			zap.Stringer("hint", problem.Do("run %q, then list these events with %q; %q reports them as unknown", walpost.Recover, walpost.KafkaOnly, walpost.Verify)))

@@ -62,7 +62,7 @@ func (p *publication) checkSelected(change slot.PublicationChange) bool {
 		completeBefore: cmp.Or(completeBefore, change.Before.OldestXID),
 		streamed:       p.tables.entries(),
 		notSkipped:     func(slot.PublishedTable) bool { return true },
-		broken:         p.confirmer.publicationError() != nil,
+		broken:         p.confirmer.PublicationError() != nil,
 	}
 	p.noteTables(c)
 	p.tables.followRenames(change.Now)

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 )
 
@@ -29,15 +30,13 @@ type term struct {
 	tracker    *checkpoint.Tracker
 	pump       *pump
 	quarantine *quarantine.Keeper
-	claim      claim // guarded by checkpointer.writeLock
+	claim      *progress.Claim
 	compare    audit.Comparison
 
 	attachedAt atomic.Pointer[time.Time] // of its newest stream; nil: it has had none
 	overlap    atomic.Pointer[overlap]   // see holdOverlap; may be nil
 
-	started           atomic.Bool // start has succeeded
-	withoutCheckpoint atomic.Bool // it started while the checkpoint was unusable
-	followsSnapshot   atomic.Bool // its stream's scan uses a snapshot's progress, which is still stored
+	followsSnapshot atomic.Bool // its stream's scan uses a snapshot's progress, which is still stored
 	// replayEnd is where the WAL ended at the start. Events below it may be in Kafka already.
 	replayEnd     atomic.Uint64
 	replayed      atomic.Bool   // the stream has passed replayEnd
@@ -64,8 +63,6 @@ type outcome struct {
 	// transaction, not at the slot's older position: a compacted topic may have dropped the events in
 	// between, and they would come again after newer ones from the table.
 	resume *continuity.Transaction
-	// replacement are offsets that must replace those of a checkpoint from another history.
-	replacement map[checkpoint.Partition]int64
 }
 
 // suspicion is what the relay has seen of a database that went back in time.
@@ -87,11 +84,12 @@ func (o *outcome) startOver(cause *continuity.StartOverError) {
 	s.wentBack, s.lostQuarantine = s.wentBack || cause.WentBack, s.lostQuarantine || cause.LostQuarantine
 }
 
-func newTerm(p *parts, inherited outcome) *term {
+func newTerm(p *parts, inherited outcome, replacement map[checkpoint.Partition]int64) *term {
 	t := &term{
-		parts: p, inherited: inherited, tracker: checkpoint.NewTracker(0), claim: claim{unsaved: inherited.replacement},
+		parts: p, inherited: inherited, tracker: checkpoint.NewTracker(0),
 		skipTo: inherited.skipTo, gapEnd: inherited.gapEnd,
 	}
+	t.claim = progress.NewClaim(t.tracker, t.confirmable, replacement)
 	t.taken.Store(uint64(inherited.taken))
 	t.quarantine = newQuarantine(t, t.kafka)
 	t.pump = newPump(t)
@@ -101,24 +99,20 @@ func newTerm(p *parts, inherited outcome) *term {
 	return t
 }
 
-// outcome ends a term. The caller holds checkpointer.writeLock.
+// outcome ends a term.
 func (t *term) outcome() outcome {
 	if _, events, _ := t.tracker.Pending(); events > 0 {
 		panic(fmt.Sprintf("relay: a term ends with %d events pending", events))
 	}
-	o := outcome{
+	return outcome{
 		suspicion: t.suspicion(), overlapEnd: t.inherited.overlapEnd,
 		taken: pglogrepl.LSN(t.taken.Load()), skipTo: t.skipTo, gapEnd: t.gapEnd, backfilledTo: t.inherited.backfilledTo,
 	}
-	if t.checkpointer.otherHistory { // else they are dropped: the next term may begin before their position
-		o.replacement = t.claim.unsaved
-	}
-	return o
 }
 
 // suspicion returns what no start has accounted for yet.
 func (t *term) suspicion() suspicion {
-	if t.started.Load() {
+	if t.claim.Started() {
 		return suspicion{quarantinedTo: t.quarantine.KeptUpTo()}
 	}
 	return t.inherited.suspicion
@@ -128,7 +122,7 @@ func (t *term) suspicion() suspicion {
 func (t *term) ended() bool { return t.current() != t }
 
 // starting reports whether the term has yet to find out what Kafka has.
-func (t *term) starting() bool { return t.kafka != nil && !t.started.Load() }
+func (t *term) starting() bool { return t.kafka != nil && !t.claim.Started() }
 
 // hasJustBegun reports whether the term is starting on a stream that is younger than limit.
 func (t *term) hasJustBegun(limit time.Duration) bool {
@@ -140,7 +134,7 @@ func (t *term) hasJustBegun(limit time.Duration) bool {
 // had the slot. With events in flight it is too late for a new term; they are settled, or the instance ends.
 func (t *term) spent() bool {
 	// The sink counts heartbeats too, which the tracker does not know.
-	return t.attempted && !t.started.Load() || t.yielded && !t.pending() && t.sink.Status().InFlightRecords == 0
+	return t.attempted && !t.claim.Started() || t.yielded && !t.pending() && t.sink.Status().InFlightRecords == 0
 }
 
 func (t *term) pending() bool {
@@ -166,7 +160,7 @@ func (t *term) streamedTo() pglogrepl.LSN {
 
 // reached is called by the pump with the stream's position. It notices the end of the replay.
 func (t *term) reached(lsn pglogrepl.LSN) {
-	if t.replayed.Load() || t.kafka == nil || !t.started.Load() || uint64(lsn) < t.replayEnd.Load() {
+	if t.replayed.Load() || t.kafka == nil || !t.claim.Started() || uint64(lsn) < t.replayEnd.Load() {
 		return
 	}
 	t.replayed.Store(true)
@@ -180,20 +174,36 @@ func (t *term) replaying() bool {
 	return !t.replayed.Load() || t.pending() && uint64(t.tracker.Mark()) < t.replayEnd.Load()
 }
 
-// settleAll is settle before a term ends for good. Without a stream nothing leaves the quarantine, so a
-// full one takes what is in flight all the same. That is no more than the relay has in memory.
+// settleAll is settle before a term ends for good.
 func (t *term) settleAll(intake, delivery context.Context) error {
-	t.quarantine.KeepBeyondLimits(true)
-	defer t.quarantine.KeepBeyondLimits(false)
-	return t.settle(intake, delivery)
+	t.showKafkaWait()
+	return t.flush(intake, delivery)
 }
 
 // settle waits between sessions until nothing is in flight. After intake has ended, it waits no longer
 // than a stop may take.
 func (t *term) settle(intake, delivery context.Context) error {
+	t.showKafkaWait()
+	return t.awaitDelivery(intake, delivery)
+}
+
+// showKafkaWait replaces the last session's reason by Kafka's, if events are in flight.
+func (t *term) showKafkaWait() {
 	if t.pending() {
-		t.status.connecting(t.now(), t.status.history()) // from here on the reason is Kafka's, not the last session's
+		t.status.connecting(t.now(), t.status.history())
 	}
+}
+
+// flush is awaitDelivery for a term that ends. Without a stream nothing leaves the quarantine, so a full one takes what
+// is in flight all the same. That is no more than the relay has in memory.
+func (t *term) flush(intake, delivery context.Context) error {
+	t.quarantine.KeepBeyondLimits(true)
+	defer t.quarantine.KeepBeyondLimits(false)
+	return t.awaitDelivery(intake, delivery)
+}
+
+// awaitDelivery is settle without a change of the status.
+func (t *term) awaitDelivery(intake, delivery context.Context) error {
 	if t.kafka != nil {
 		t.kafka.Settling(true)
 		defer t.kafka.Settling(false)
@@ -213,7 +223,7 @@ func (t *term) awaitSettled(ctx context.Context) error {
 			t.sendIfUnclaimed(ctx)
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-t.confirmer.progress: // without a session, nothing else receives from it
+		case <-t.settled: // without a session, nothing else receives from it
 		}
 	}
 	return nil

@@ -73,7 +73,7 @@ func (v *verdicts) isPending(g checkpoint.Gap) bool {
 func (c *chores) recheckProofs(ctx context.Context) {
 	gaps := c.gaps.Open()
 	published := c.publication.current()
-	if len(gaps) == 0 || published == nil || !c.confirmer.onProvenStream() {
+	if len(gaps) == 0 || published == nil || !c.confirmer.OnProvenStream() {
 		return
 	}
 	judged, err := c.recheck.Poll(ctx, backfill.Options{Store: c.opt.Store, Now: c.now}, gaps, published.OIDs(), c.opt.OnlyWalpostDeletes)

@@ -7,13 +7,14 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/progress"
 )
 
 // walProof checks after a reconnect that the server has the WAL which this term has read. The session then begins with
 // the newest submitted transaction. A server that sends anything else in its place was restored, or is a standby that
 // lacked it. Nothing is confirmed until the proof has succeeded.
 type walProof struct {
-	confirmer *confirmer
+	confirmer *progress.Confirmer
 
 	newest  continuity.Transaction // the stream's newest transaction with a submitted record
 	server  string                 // of the session; see slot.History
@@ -47,7 +48,7 @@ func (w *walProof) checkChange(c *decoder.Change) error {
 	switch {
 	case w.newest.Same(got):
 		w.pending = false
-		w.confirmer.proven()
+		w.confirmer.Prove()
 	case got.Commit >= w.newest.Commit:
 		return w.failure(got.Commit)
 	}

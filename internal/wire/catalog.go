@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -53,21 +54,21 @@ func (w *wiring) fittingLayout(ctx context.Context, rel *decoder.Relation) ([]de
 	return layout, nil
 }
 
-// uniqueIDs implements relay.Options.UniqueIDs. A polling relay has no monitor, so it uses the checkpoint's connection.
-func (w *wiring) uniqueIDs(ctx context.Context) (map[uint32]bool, error) {
+// reuse implements relay.Options.Reuse. A polling relay has no monitor, so it uses the checkpoint's connection.
+func (w *wiring) reuse(ctx context.Context) (sink.Reuse, error) {
 	lend := w.queryCatalog
 	if w.slotMonitor == nil {
 		lend = w.store.Lend
 	}
-	var unique map[uint32]bool
+	var reuse sink.Reuse
 	err := lend(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
-		unique, err = w.outbox.UniqueSources(ctx, conn, w.translator)
+		reuse, err = w.outbox.Reuse(ctx, conn, w.translator)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return unique, nil
+	return reuse, nil
 }
 
 // presentColumns implements relay.Options.PresentColumns.

@@ -149,7 +149,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 		KeepRows:       w.keepRows,
 		PresentColumns: w.presentColumns,
 		InDatabase:     w.inDatabase,
-		UniqueIDs:      w.uniqueIDs,
+		Reuse:          w.reuse,
 		NewerTopics:    &audit.NewerTopics{Store: w.store, Topics: outbox.Topics, Reader: w.backgroundReader},
 		Timed:          outbox.Timed,
 		Quarantine:     w.quarantine(),

@@ -21,7 +21,8 @@ func TestUpgradingTheRelay(t *testing.T) {
 	s.shExit(3, relayRole, "walpost status")
 
 	s.psql(ownerRole, `
-		alter table walpost.checkpoint drop column snapshot_progress;
+		alter table walpost.checkpoint drop column snapshot_progress, drop column exact_lsn, drop column exact_epoch;
+		alter table walpost.checkpoint_offset drop column last_write;
 		comment on table walpost.checkpoint is 'walpost schema version 2';
 		drop index outbox_events_versions`)
 	s.startRelay()
@@ -31,7 +32,7 @@ func TestUpgradingTheRelay(t *testing.T) {
 	s.sh(relayRole, page.Inline("config validate"))
 	s.sh(relayRole, page.Inline("config print"))
 	s.sh(ownerRole, page.Inline("walpost init"))
-	s.psql(relayRole, `select snapshot_progress from walpost.checkpoint`)
+	s.psql(relayRole, `select snapshot_progress, exact_lsn from walpost.checkpoint`)
 	s.stopRelay()
 	s.startRelay()
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -116,7 +117,7 @@ type pollSession struct {
 
 	// Guarded by the server's mutex.
 	next, confirmed, flushed pglogrepl.LSN
-	renewed                  time.Time
+	renewed                  atomic.Pointer[time.Time] // the sink reads it under its own mutex
 }
 
 // openCursor is poll.Open: it takes the lease, and opens a window for the rows that are there.
@@ -127,6 +128,7 @@ func (i *instance) openCursor(ctx context.Context, begin slot.Begin, _ *slot.Pub
 	pg, c := i.world.postgres, i.world.postgres.cursor
 	s := &pollSession{pg: pg, who: i, conn: pg.connect(i), opened: time.Now()}
 	var found slot.Found
+	s.renewed.Store(new(time.Now()))
 	err := s.conn.do(ctx, "take the lease", func() error {
 		if c.owner != i && time.Now().Before(c.leaseUntil) {
 			return &slot.Error{Kind: slot.ErrInUse, Text: c.owner.name + " has the lease"}
@@ -192,7 +194,8 @@ func (s *pollSession) write(ctx context.Context, doing string, change func()) er
 			s.pg.check("cursor", s.who, c.position)
 			s.pg.world.log("postgres", "cursor at %v, by %s", c.position, s.who.name)
 		}
-		s.renewed, c.leaseUntil = time.Now(), time.Now().Add(poll.DefaultLease)
+		s.renewed.Store(new(time.Now()))
+		c.leaseUntil = time.Now().Add(poll.DefaultLease)
 		change()
 		s.flushed = c.position
 		return nil
@@ -205,7 +208,7 @@ func (s *pollSession) returnLease() { s.pg.cursor.leaseUntil = time.Time{} }
 func (s *pollSession) keep() {
 	for s.sleep(100 * time.Millisecond) { // poll.Options.ConfirmInterval
 		s.pg.mu.Lock()
-		moved, expiring, doing := s.confirmed > s.flushed, time.Since(s.renewed) >= poll.DefaultLease/2, "write the cursor"
+		moved, expiring, doing := s.confirmed > s.flushed, time.Since(*s.renewed.Load()) >= poll.DefaultLease/2, "write the cursor"
 		if moved && len(s.pg.quarantine) > 0 {
 			doing = "confirm" // a trap
 		}
@@ -313,8 +316,10 @@ func (s *pollSession) Abort() { s.cancel(slot.ErrClosed) }
 func (s *pollSession) Positions() (received, flushed pglogrepl.LSN, seen time.Time) {
 	s.pg.mu.Lock()
 	defer s.pg.mu.Unlock()
-	return s.next, s.flushed, s.renewed
+	return s.next, s.flushed, *s.renewed.Load()
 }
+
+func (s *pollSession) HeldUntil() time.Time { return s.renewed.Load().Add(poll.DefaultLease) }
 
 func (s *pollSession) History() slot.History      { return s.history }
 func (s *pollSession) WALEnd() pglogrepl.LSN      { return s.walEnd }

@@ -44,6 +44,7 @@ type checkpointRow struct {
 	updatedAt       time.Time
 	shiftedAt       time.Time
 	nextLSN         pglogrepl.LSN
+	exactLSN        pglogrepl.LSN // zero is NULL
 	// Transaction ids; zero is NULL.
 	publishedBefore, nextBefore, newerBefore pglogrepl.LSN
 }
@@ -58,6 +59,8 @@ type evidence struct {
 type offsetRow struct {
 	log, older, newer, first int64
 	cluster, topicID         string // the id that the topic had in that cluster
+	write                    checkpoint.Write
+	writeFor                 int64 // the value of log for which write holds, or zero
 }
 
 type recordAt struct {

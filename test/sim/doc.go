@@ -59,7 +59,7 @@
 // before every event that commits below it is in Kafka where no leader change can
 // lose it (I1); no position that the server did not send, or that lies beyond its
 // WAL (I4); no start of a commit record; acks=all and a producer id in every
-// batch; a fast shutdown does not wait for a relay that can be heard. In the end,
+// batch; exact offsets are exact, and the slot passes no event beyond them (I12, I13); a fast shutdown does not wait for a relay that can be heard. In the end,
 // when the faults are over: everything delivered and confirmed, also what others
 // wrote meanwhile (I4); nothing that was not committed; the same key, topic and
 // bytes in every copy (I8); first copies of a key in commit order, also when the

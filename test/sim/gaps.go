@@ -128,6 +128,7 @@ func (d *database) noteLost(lost map[checkpoint.Partition]int64) {
 		for l, at := range lost {
 			if l.Topic == p.Topic {
 				o.cluster, o.topicID = "", ""
+				o.writeFor = 0
 			}
 			if l == p {
 				o.log, o.older, o.newer, o.first = min(o.log, at), min(o.older, at), min(o.newer, at), min(o.first, at)

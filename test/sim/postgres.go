@@ -278,7 +278,7 @@ func (pg *postgres) open(who *instance, begin slot.Begin) (*session, error) {
 	}
 	s := &session{
 		pg: pg, who: who, history: pg.history(start), life: life, opened: time.Now(),
-		sent: start, confirmed: confirmed, flushed: confirmed, walEnd: pg.end, done: make(chan struct{}), heard: time.Now(),
+		sent: start, confirmed: confirmed, flushed: confirmed, walEnd: pg.end, done: make(chan struct{}),
 	}
 	for s.next < len(pg.wal) && pg.wal[s.next].commit < start {
 		s.next++

@@ -337,6 +337,8 @@ func (s *store) Release(ctx context.Context, groups []checkpoint.Group, limit in
 		for _, k := range s.pg.quarantine {
 			k.releasing = false
 		}
+		s.released = true
+		s.pg.checkpoint.exactLSN = 0
 		for i, k := range s.pg.quarantine {
 			switch {
 			case !wanted(k):

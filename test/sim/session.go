@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -28,10 +30,11 @@ type session struct {
 	confirmed pglogrepl.LSN // by the relay
 	flushed   pglogrepl.LSN // told to the server
 	sending   bool
-	heard     time.Time
 	err       error // why it ended
 	closing   bool
 	idle      time.Time
+
+	heard atomic.Pointer[time.Time] // the sink reads it under its own mutex
 
 	done chan struct{}
 	once sync.Once
@@ -68,7 +71,7 @@ func (s *session) receive() (slot.Message, error) {
 			m, ok := s.message()
 			s.who.sent = max(s.who.sent, s.sent)
 			if ok {
-				s.heard = time.Now()
+				s.heard.Store(new(time.Now()))
 				s.pg.mu.Unlock()
 				return m, nil
 			}
@@ -136,6 +139,7 @@ func (s *session) Confirm(lsn pglogrepl.LSN) {
 		s.pg.world.fail("I4", "%s confirms %v, beyond %v which is all that it was sent", s.who.name, lsn, s.who.sent)
 	}
 	s.pg.check("confirmation", s.who, lsn)
+	s.pg.checkConfirmedIsSaved(s.who, lsn)
 	s.confirmed = lsn
 	if s.sending {
 		return
@@ -216,8 +220,13 @@ func (s *session) Abort() {
 func (s *session) Positions() (received, flushed pglogrepl.LSN, seen time.Time) {
 	s.pg.mu.Lock()
 	defer s.pg.mu.Unlock()
-	return s.sent, s.flushed, s.heard
+	return s.sent, s.flushed, s.lastHeard()
 }
+
+func (s *session) lastHeard() time.Time { return *cmp.Or(s.heard.Load(), &s.opened) }
+
+// HeldUntil is slot.Stream's.
+func (s *session) HeldUntil() time.Time { return s.lastHeard().Add(walSenderTimeout / 2) }
 
 // History is slot.Stream's.
 func (s *session) History() slot.History { return s.history }

@@ -215,7 +215,9 @@ func (*snapshot) Survey(context.Context, *slot.Definition) (backfill.Survey, err
 }
 
 // TimeColumn finds none, because the simulator has no consumer that sweeps.
-func (*snapshot) TimeColumn(context.Context, *slot.Definition) (int, error) { return -1, nil }
+func (*snapshot) TimeColumn(context.Context, *slot.Definition) (slot.TimeColumn, error) {
+	return slot.TimeColumn{Index: -1}, nil
+}
 
 // There is one table, without partitions, and its rows keep their payloads.
 

@@ -32,6 +32,7 @@ type store struct {
 	keptIn    int  // the server's life at that time
 	wentBack  bool // see checkWritten
 	keptAgain []int64
+	released  bool // a release has begun since the last save
 }
 
 // connect gives an instance another connection.
@@ -152,7 +153,14 @@ func (d *database) load() *checkpoint.Checkpoint {
 	c.Offsets, c.Older = map[checkpoint.Partition]int64{}, map[checkpoint.Partition]int64{}
 	for p, o := range row.offsets {
 		c.Offsets[p], c.Older[p] = o.log, o.older
+		if o.writeFor > 0 && o.writeFor == o.log {
+			if c.Writes == nil {
+				c.Writes = map[checkpoint.Partition]checkpoint.Write{}
+			}
+			c.Writes[p] = o.write
+		}
 	}
+	c.Exact = row.exactLSN > 0 && row.exactLSN == row.LSN
 	return &c
 }
 
@@ -219,17 +227,22 @@ func (s *store) Save(ctx context.Context, c checkpoint.Checkpoint, fresh bool) e
 			s.checkWritten()
 		}
 		if s.wentBack && s.claimedOn != pg.runs {
+			c.Exact = c.Exact && c.LSN == 0
 			c.LSN = 0
 		}
+		c.Exact = c.Exact && !s.released
+		s.released = false
 		if c.Timeline == pg.timeline && (c.LSN <= pg.end || pg.cursor != nil) { // the next relay distrusts any other position
 			pg.check("checkpoint", s.who, c.LSN)
 		}
-		pg.world.log("postgres", "checkpoint of %s: %v fresh=%v %v", s.who.name, c.LSN, fresh, c.Offsets)
+		pg.world.log("postgres", "checkpoint of %s: %v fresh=%v exact=%v %v", s.who.name, c.LSN, fresh, c.Exact, c.Offsets)
+		pg.saveExact(&c)
 		pg.savePosition(&c, fresh && !c.OnlyKafkaChanged)
 		pg.checkpoint.saveOffsets(&c, fresh)
 		if pg.world.plan.Backlog != nil {
 			pg.checkOffsets()
 		}
+		pg.checkExactOffsets()
 		pg.checkpoint.shift(pg.end)
 		pg.end += 200 // its own WAL
 	})
@@ -279,6 +292,13 @@ func (row *checkpointRow) saveOffsets(c *checkpoint.Checkpoint, fresh bool) {
 		}
 		if fresh || at > o.log {
 			o.log = at
+		}
+		if !known || o.log == at && at != row.offsets[p].log || fresh {
+			o.writeFor = 0
+			if write, given := c.Writes[p]; given {
+				o.write = write
+				o.writeFor = at
+			}
 		}
 		row.offsets[p] = o
 	}

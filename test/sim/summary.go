@@ -16,6 +16,8 @@ type tally struct {
 	lastChecked   int // keys that must end with their newest event
 	excusedLosses int // see postgres.isExcusedLoss
 	lateRepeats   int // see world.judgeRepeats
+	saves         int // of the checkpoint
+	exactSaves    int
 }
 
 func (t *tally) count(late, once bool) {
@@ -43,6 +45,8 @@ func (s *summary) add(w *world) {
 	s.lastChecked += w.judged.lastChecked
 	s.excusedLosses += w.judged.excusedLosses
 	s.lateRepeats += w.judged.lateRepeats
+	s.saves += w.judged.saves
+	s.exactSaves += w.judged.exactSaves
 	if s.failed == nil {
 		s.failed = map[string][]uint64{"lost": nil, "last": nil}
 	}
@@ -57,6 +61,7 @@ func (s *summary) String() string {
 	fmt.Fprintf(&b, "%d schedules, %d events, %d keys\n", s.schedules, s.events, s.keys)
 	fmt.Fprintf(&b, "exempt: %.1f%% of the events from order and repeats, another %.1f%% from repeats, %.1f%% of the keys from their last record\n",
 		percent(s.late, s.events), percent(s.mayRepeat, s.events), percent(s.keys-s.lastChecked, s.keys))
+	fmt.Fprintf(&b, "exact: %.1f%% of %d saves\n", percent(s.exactSaves, s.saves), s.saves)
 	fmt.Fprintf(&b, "excused: %d events lost after an operator advanced the slot, %d repeats from a predecessor's late requests", s.excusedLosses, s.lateRepeats)
 	for _, rule := range slices.Sorted(maps.Keys(s.failed)) {
 		seeds := slices.Sorted(slices.Values(s.failed[rule]))

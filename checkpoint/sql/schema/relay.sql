@@ -91,7 +91,12 @@ create table if not exists walpost.checkpoint (
   topic             text[] not null default '{}',
   -- Optional. Where an interrupted initial snapshot resumes, and the ranges of Kafka offsets that it has filled. Null
   -- once the stream has passed the snapshot.
-  snapshot_progress jsonb
+  snapshot_progress jsonb,
+  -- Optional. The position for which the offsets are exact: no event before it has a record at or after them, and the
+  -- slot has passed no event after it. Null if they are not exact. It counts only while it equals `lsn`.
+  exact_lsn         pg_lsn,
+  -- Optional. The `epoch` in which `exact_lsn` was written. In any other epoch, `exact_lsn` is ignored.
+  exact_epoch       bigint
 ) with (fillfactor = 50);
 
 -- checkpoint_offset has one row for each Kafka partition that a slot's relays may have written to. Its offsets tell a
@@ -114,6 +119,9 @@ create table if not exists walpost.checkpoint_offset (
   -- The Kafka cluster's id, a space, and the topic's id, to detect a recreated topic. Null until the topic has
   -- records, and after a loss has been recorded as a gap.
   topic_id     text,
+  -- Optional. The offset and the producer id of the slot's last record below `log_offset`, to detect a partition that
+  -- has lost records and grown again. The third number is the `log_offset` for which that holds.
+  last_write   bigint[],
   primary key (slot, topic, partition)
 ) with (fillfactor = 50);
 

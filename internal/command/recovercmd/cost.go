@@ -119,7 +119,7 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 		}
 		return nil, why
 	}
-	unique, err := e.Outbox.UniqueSources(ctx, e.Conn, e.Translator)
+	reuse, err := e.Outbox.Reuse(ctx, e.Conn, e.Translator)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 		if route.LacksSchema(e.Translator) || ids.Redundant != (codec.SchemaIDs{}) {
 			row.digest = hasher.SumWithout(route.ContentOf(r), ids.All)
 		}
-		if !unique[r.Tag.Source] {
+		if reuse.Affects(r.Tag) {
 			row.digest = dedup.Digest{} // no record has it: the backfill sends the row whatever Kafka has
 		}
 		list, topics[r.Topic] = append(list, row), true

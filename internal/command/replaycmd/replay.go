@@ -257,7 +257,7 @@ func (r *replaying) prepare(ctx context.Context) error {
 	if r.source.Decisions, err = quarantine.ReadDecisions(ctx, decisions, r.source.Translator); err != nil {
 		return pg.Describe(err)
 	}
-	r.source.Reuse.Unique, err = r.Outbox.UniqueSources(ctx, r.Conn, r.source.Translator)
+	r.source.Reuse, err = r.Outbox.Reuse(ctx, r.Conn, r.source.Translator)
 	if err != nil {
 		return err
 	}

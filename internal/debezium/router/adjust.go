@@ -21,7 +21,16 @@ func (o *Options) FieldName(column string) string {
 
 // IDColumn is the column of a table with the event's id.
 func (o *Options) IDColumn(rel *decoder.Relation) string {
-	field := cmp.Or(o.FieldEventID, "id")
+	return o.columnOf(rel, cmp.Or(o.FieldEventID, "id"))
+}
+
+// KeyColumn returns the column of a table with the record's key.
+func (o *Options) KeyColumn(rel *decoder.Relation) string {
+	return o.columnOf(rel, cmp.Or(o.FieldEventKey, o.FieldEventPayloadID, "aggregateid"))
+}
+
+// columnOf returns the column that has a field's name in a row, or that name if there is none.
+func (o *Options) columnOf(rel *decoder.Relation, field string) string {
 	for i := range rel.Columns {
 		if o.FieldName(rel.Columns[i].Name) == field {
 			return rel.Columns[i].Name

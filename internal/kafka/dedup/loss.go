@@ -39,15 +39,24 @@ func lostPartitions(expected map[Partition]int64, bounds map[Partition]client.Bo
 	return lost
 }
 
-// readAnchors gives each partition without an anchor the record before its offset in the checkpoint. That is the
-// rule after a clean stop. It leaves out the records that it cannot read at once, because delivery waits.
+// readAnchors gives an anchor to each partition whose tail has no own record, which is the rule after a clean stop. It
+// checks the stored write, or adopts the record before the checkpoint's offset if none is stored. It leaves out the
+// records that it cannot read at once, because delivery waits.
 func (s *Survey) readAnchors(ctx context.Context, t *Tail, offsets map[Partition]int64, bounds map[Partition]client.Bounds) {
 	ctx, cancel := context.WithTimeout(ctx, s.reader.Limits.Step)
 	defer cancel()
 	wanted := make(map[Partition]client.Bounds)
 	for p, b := range bounds {
-		if _, known := t.Anchors[p]; !known && b.First < offsets[p] && offsets[p] <= b.Last {
-			wanted[p] = client.Bounds{First: offsets[p] - 1, Last: offsets[p], Leader: b.Leader}
+		if _, known := t.Anchors[p]; known || offsets[p] > b.Last {
+			continue
+		}
+		at := offsets[p] - 1
+		if write, stored := t.opt.Writes[p]; stored {
+			t.Anchors[p] = write
+			at = write.Offset
+		}
+		if b.First <= at && at < b.Last {
+			wanted[p] = client.Bounds{First: at, Last: at + 1, Leader: b.Leader}
 		}
 	}
 	prefetched := s.reader.Prefetch(ctx, wanted)
@@ -58,9 +67,7 @@ func (s *Survey) readAnchors(ctx context.Context, t *Tail, offsets map[Partition
 			cursor := &client.Cursor{Partition: p, Leader: b.Leader, MaxBytes: 1, Prefetched: prefetched[p]}
 			_, err := s.reader.Peek(ctx, cursor, b.First, func(r *codec.Record) error {
 				if r.Offset == b.First {
-					t.mu.Lock()
-					defer t.mu.Unlock()
-					t.Anchors[p] = Write{Offset: r.Offset, ProducerID: r.Producer.ID}
+					t.checkAnchor(p, r, bounds[p])
 				}
 				return nil
 			})
@@ -71,6 +78,21 @@ func (s *Survey) readAnchors(ctx context.Context, t *Tail, offsets map[Partition
 		})
 	}
 	_ = group.Wait() // no function returns an error
+}
+
+// checkAnchor takes the record at a partition's anchor. Another producer's record shows that the partition has lost
+// records and has grown again.
+func (t *Tail) checkAnchor(p Partition, r *codec.Record, b client.Bounds) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	expected, stored := t.Anchors[p]
+	switch {
+	case !stored:
+		t.Anchors[p] = Write{Offset: r.Offset, ProducerID: r.Producer.ID}
+	case !mayBe(expected, r):
+		delete(t.Anchors, p)
+		t.Lost[p] = b.First
+	}
 }
 
 // quickSurvey is for checks in the background. It soon skips an unavailable partition, so that the others are still checked.
@@ -93,18 +115,11 @@ func (r *Reader) CheckEnds(ctx context.Context, expected map[Partition]int64) (E
 	return Ends{Bounds: bounds, Lost: lostPartitions(expected, bounds, s.Skipped), Deleted: s.Skipped.DeletedTopics(nil)}, nil
 }
 
-// Write identifies a record or marker in a partition. A partition can end where it should and still have other
-// records than it acknowledged, for example if its topic was recreated and other producers have filled it.
-type Write struct {
-	Offset     int64
-	ProducerID int64
-	// Sequence tells the record from a later one of the same producer at the same offset. It counts only if Numbered.
-	Sequence int32
-	Numbered bool
-}
+// Write identifies a record or marker in a partition.
+type Write = codec.Write
 
-// matches reports whether the record at w's offset may be w. A record without a producer id proves nothing.
-func (w Write) matches(r *codec.Record) bool {
+// mayBe reports whether the record at w's offset may be w. A record without a producer id proves nothing.
+func mayBe(w Write, r *codec.Record) bool {
 	if r.Producer.ID == unknownProducer || w.ProducerID == unknownProducer {
 		return true
 	}
@@ -117,7 +132,7 @@ func (r *Reader) HasWrite(ctx context.Context, p Partition, leader int32, w Writ
 	present = true
 	end, err = r.Peek(ctx, &client.Cursor{Partition: p, Leader: leader, MaxBytes: 1}, w.Offset, func(rec *codec.Record) error {
 		if rec.Offset == w.Offset {
-			present = w.matches(rec)
+			present = mayBe(w, rec)
 		}
 		return nil
 	})

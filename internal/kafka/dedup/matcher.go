@@ -13,8 +13,13 @@ type Candidate struct {
 	Time      time.Time // the record's timestamp
 	Committed time.Time // when its transaction was committed; zero if unknown
 	Dated     bool      // the application has chosen Time
+	// RowWritten is a time before which no record can be the event's, whoever wrote it. It is zero if the id is proof enough.
+	RowWritten time.Time
 	// ReusedID says that other events can have the same id and content, so that no copy is known to be this one's.
 	ReusedID bool
+	// Exact says that every own record of the scan belongs to an event that comes again. Such a record is a copy
+	// whatever its id and timestamp.
+	Exact bool
 	// MustSend sends the record even if Kafka has it.
 	MustSend bool
 }
@@ -66,7 +71,7 @@ func (m *Matcher) Match(c *Candidate) bool {
 		}
 		return false
 	}
-	if taken, found := m.takeCopy(c); found && !c.ReusedID && m.index.inOrder(taken, m.previous[key]) {
+	if taken, found := m.takeCopy(c); found && m.index.proves(taken, c) && m.index.inOrder(taken, m.previous[key]) {
 		if m.index.runs.mixed {
 			m.previous[key] = taken.run
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -43,6 +44,8 @@ type TailOptions struct {
 	VaryingIDs codec.SchemaIDs
 	// Skip are ascending half-open ranges of offsets that are not read.
 	Skip map[Partition][][2]int64
+	// Writes are records that the partitions must still have, each below the offset at which the scan begins.
+	Writes map[Partition]Write
 	// OnOwnEvent sees the events of Own producers, concurrently and possibly more than once. It may be nil.
 	OnOwnEvent func(Partition, *codec.Record)
 
@@ -80,7 +83,7 @@ type Tail struct {
 	// Lost are the partitions that lack records which they had, each with its first offset or Gone.
 	Lost map[Partition]int64
 	// Anchors are records that the partitions must keep; see HasWrite. Each is the newest from an Own producer, or
-	// else the one before the checkpoint's offset.
+	// else the one in TailOptions.Writes, or else the one before the checkpoint's offset.
 	Anchors map[Partition]Write
 	// OldestOwn and NewestOwn bound the timestamps of the events that count and are from an Own producer, or are zero.
 	OldestOwn time.Time
@@ -108,6 +111,24 @@ func (t *Tail) Incomplete() string {
 		return fmt.Sprintf("more than %d events after the checkpoint", t.opt.MaxEvents)
 	}
 	return t.Skipped.Summary()
+}
+
+// Unread returns the existing partitions that may have records of earlier relays after their offsets in Ends.
+func (t *Tail) Unread() map[Partition]bool {
+	unread := t.Skipped.Unavailable()
+	for p, cause := range t.Skipped {
+		if _, hasEnd := t.Ends[p]; !hasEnd && !errors.Is(cause, kafka.UnknownTopicOrPartition) && !errors.Is(cause, kafka.TopicAuthorizationFailed) {
+			unread[p] = true
+		}
+	}
+	return unread
+}
+
+// OwnWrites returns the Anchors that this installation has written.
+func (t *Tail) OwnWrites() map[Partition]Write {
+	writes := maps.Clone(t.Anchors)
+	maps.DeleteFunc(writes, func(p Partition, w Write) bool { return !t.opt.Own[w.ProducerID] && w != t.opt.Writes[p] })
+	return writes
 }
 
 // ScanTail reads the partitions from these offsets to the ends that they have now. A predecessor can still
@@ -267,7 +288,9 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 		return
 	}
 	earlier := t.Index.newest.find(cmp.Or(t.Index.aliases[e.alias], e.digest))
-	if own && earlier != nil {
+	session := codec.Producer{ID: e.ProducerID, Epoch: e.epoch}
+	// One session writes no event twice, so its equal records are different events.
+	if own && earlier != nil && t.Index.runs.get(earlier.run).producer != session {
 		t.Index.repeated[e.key] = earlier.run
 	}
 	if t.Index.Len() == t.opt.MaxEvents {
@@ -278,7 +301,6 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 	if !own {
 		t.Index.untraced = t.opt.IgnoreTraces
 	}
-	session := codec.Producer{ID: e.ProducerID, Epoch: e.epoch}
 	in := t.Index.runs.add(run{partition: p, producer: session, own: own, anonymous: !t.opt.selects(p, e.ProducerID)})
 	if own && earlier == nil && t.Index.runs.precedes(t.Index.repeated[e.key], in) {
 		delete(t.Index.repeated, e.key)

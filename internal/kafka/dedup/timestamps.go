@@ -21,6 +21,23 @@ func (x *Index) stampOf(t time.Time) stamp {
 	return stamp(since)
 }
 
+// proves reports whether a record with an event's content is known to be a copy of that event.
+func (x *Index) proves(found newestCopy, c *Candidate) bool {
+	if c.Exact && x.runs.isOwn(found.run) {
+		return true
+	}
+	return !c.ReusedID && !x.predatesRow(found, c)
+}
+
+// predatesRow reports whether a record is older than the event's row, and so belongs to an earlier row.
+func (x *Index) predatesRow(found newestCopy, c *Candidate) bool {
+	if c.RowWritten.IsZero() || found.written == x.stampOf(c.Time) {
+		return false
+	}
+	row := x.stampOf(c.RowWritten)
+	return row >= firstOrdered && found.written < row
+}
+
 // isAnotherRows reports whether a copy's timestamp shows that another tool wrote it for an earlier row with the same
 // content. A unique index does not exclude that, because the earlier row may be deleted.
 func (x *Index) isAnotherRows(found *newestCopy, c *Candidate) bool {

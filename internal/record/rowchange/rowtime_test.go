@@ -35,13 +35,13 @@ func TestAddRowTime(t *testing.T) {
 		}
 		table := &slot.Definition{Columns: []slot.Column{c.column}, TimeZone: c.zone}
 		var rec sink.Record
-		NewDater(table, -1, nil).AddRowTime(change, &rec)
+		NewDater(table, slot.TimeColumn{Index: -1}, nil).AddRowTime(change, &rec)
 		if len(rec.Headers) > 0 {
 			t.Errorf("%s: got %q without a time column", c.name, rec.Headers)
 		}
 		before := sink.Digest(&rec)
-		NewDater(table, 0, nil).AddRowTime(change, &rec)
-		NewDater(table, 0, nil).AddRowTime(change, &rec)
+		NewDater(table, slot.TimeColumn{}, nil).AddRowTime(change, &rec)
+		NewDater(table, slot.TimeColumn{}, nil).AddRowTime(change, &rec)
 		if got := codec.HeaderValue(rec.Headers, codec.RowTimeHeader); string(got) != c.want || len(rec.Headers) > 1 {
 			t.Errorf("%s: got %q, want %q", c.name, rec.Headers, c.want)
 		}

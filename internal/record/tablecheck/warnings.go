@@ -23,7 +23,7 @@ import (
 
 const (
 	idsAreRepeats = "consumers treat events with the same id as duplicates and drop them"
-	copiesAreSent = "walpost cannot recognize its events in Kafka by their content, so a backfill, a takeover or a kill can repeat them"
+	copiesAreSent = "walpost cannot recognize its events in Kafka by their content, so a backfill, a takeover or a failover can repeat them"
 )
 
 // readableTables returns the definitions of the tables that exist and pass pg.MayRead, in the given order. Other checks report the rest.
@@ -49,12 +49,12 @@ func uniquenessOf(ctx context.Context, conn *pgx.Conn, def *slot.Definition, col
 // IDWarnings returns a warning for each table whose event ids have no unique index. It suits a connector, for which
 // MappingWarnings does not run.
 func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (list []*slot.Error) {
-	unique, err := outbox.UniqueIDs(ctx, conn)
+	byName, err := outbox.IDsOf(ctx, conn)
 	if err != nil || outbox.NoID {
 		return nil
 	}
 	for _, table := range outbox.Adopted() {
-		if isUnique, exists := unique[table]; exists && !isUnique {
+		if ids, exists := byName[table]; exists && !ids.Indexed {
 			list = append(list, &slot.Error{
 				Kind: slot.ErrTable, Text: fmt.Sprintf("the event id of table %s has no unique index: %s", table, copiesAreSent),
 				HintText: "if each event has its own id, create a unique index on that column and any partition key",

@@ -38,77 +38,48 @@ func (o *Outbox) InDatabase(ctx context.Context, conn *pgx.Conn, events []dedup.
 	if err != nil || len(known) == 0 {
 		return there, certain, err
 	}
-	// A sequence gives an id once more that a lost event had.
-	made, err := o.digests(ctx, conn, translator, set, known)
+	// A new event can have the id of a lost one, from a sequence or because the application derives it.
+	made, recurring, err := o.digests(ctx, conn, translator, set.In(Current, Replaced), known)
 	for i, id := range ids {
-		there[i] = known[id] && (len(made[id]) == 0 || slices.Contains(made[id], [16]byte(events[i].Stable)))
+		there[i] = known[id] && !recurring[id] && (len(made[id]) == 0 || slices.Contains(made[id], [16]byte(events[i].Stable)))
 	}
-	return there, certain, err
+	return there, certain && len(recurring) == 0, err
 }
 
 // digests returns the digests of the records that the rows with these ids make, without the schema ids that can vary.
-// It leaves out events that are only in quarantine, and rows that make no record.
-func (o *Outbox) digests(ctx context.Context, conn *pgx.Conn, translator route.Translator, set Set, known map[string]bool) (map[string][][16]byte, error) {
-	ids, digests := slices.Collect(maps.Keys(known)), make(map[string][][16]byte)
+// It leaves out events that are only in quarantine, and rows that make no record. recurring are the ids that are also
+// keys and can recur, so that an equal row may be another event.
+func (o *Outbox) digests(
+	ctx context.Context, conn *pgx.Conn, translator route.Translator, set Set, known map[string]bool,
+) (digests map[string][][16]byte, recurring map[string]bool, err error) {
+	kinds, err := o.idsIn(ctx, conn, set)
+	if err != nil {
+		return nil, nil, err
+	}
+	ids := slices.Collect(maps.Keys(known))
+	digests = make(map[string][][16]byte)
+	recurring = make(map[string]bool)
 	hasher, varying := dedup.NewHasher(), route.SchemaIDsOf(translator).Varying
-	for _, t := range set.In(Current, Replaced) {
+	for _, t := range set {
 		c := o.idColumnIn(t.Definition)
 		_, ok := translator.Lookup(t.Name.Schema, t.Name.Name)
-		if c == nil || !ok || c.Type == "uuid" { // no UUID is given twice
+		if c == nil || !ok {
 			continue
 		}
 		// The connection may be pg.Pooled.
 		err := pg.InTransaction(ctx, conn, func() error {
 			return t.eachRecord(ctx, conn, translator, *c, ids, func(id string, r *sink.Record) {
 				digests[id] = append(digests[id], hasher.SumWithout(route.ContentOf(r), varying))
+				if kind := kinds[t.Name]; kind.IsKey && kind.Kind() == sink.ReusedIDs {
+					recurring[id] = true
+				}
 			})
 		})
 		if err != nil && pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	return digests, nil
-}
-
-// UniqueIDs reports for each table whether its event ids have a unique index, alone or with the partition key. A table
-// that does not exist has no entry.
-func (o *Outbox) UniqueIDs(ctx context.Context, conn *pgx.Conn) (map[slot.Table]bool, error) {
-	set, err := o.Resolve(ctx, conn, ForLookup)
-	if err != nil {
-		return nil, err
-	}
-	set = set.In(Current, Replaced)
-	unique := make(map[slot.Table]bool, len(set))
-	var oids []uint32
-	var columns []string
-	for _, t := range set {
-		unique[t.Name] = true
-		oids = append(oids, t.Definition.OID)
-		columns = append(columns, o.IDColumn(rowchange.RelationOf(t.Definition)))
-	}
-	found, err := pg.FindUniqueness(ctx, conn, oids, columns)
-	if err != nil {
-		return nil, err
-	}
-	for i, t := range set {
-		unique[t.Name] = unique[t.Name] && found[i].Indexed
-	}
-	return unique, nil
-}
-
-// UniqueSources is UniqueIDs by the numbers that a translator gives the tables, which are in sink.Tag.Source.
-func (o *Outbox) UniqueSources(ctx context.Context, conn *pgx.Conn, translator route.Translator) (map[uint32]bool, error) {
-	byName, err := o.UniqueIDs(ctx, conn)
-	if err != nil {
-		return nil, err
-	}
-	bySource := make(map[uint32]bool, len(byName))
-	for name, unique := range byName {
-		if source, ok := translator.Lookup(name.Schema, name.Name); ok {
-			bySource[uint32(source)] = unique
-		}
-	}
-	return bySource, nil
+	return digests, recurring, nil
 }
 
 // idColumnIn returns a table's event id column, or nil.

@@ -46,6 +46,8 @@ type Mapping interface {
 	Fits(*decoder.Relation) error
 	// IDColumn returns the column with the event id, or "".
 	IDColumn(*decoder.Relation) string
+	// KeyColumn returns the column with the record's key, or "".
+	KeyColumn(*decoder.Relation) string
 	// Probe routes an invented row of an adopted table. A connector puts routedBy, unless it is empty, in route.by.field.
 	Probe(rel *decoder.Relation, routedBy string) []route.Probe
 

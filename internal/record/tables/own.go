@@ -137,18 +137,22 @@ func (m *ownMapping) Fits(rel *decoder.Relation) error {
 	return rows.Fits(mapper, m.router)(rel)
 }
 
-// IDColumn gives a renamed table the first adopted mapping that fits it.
-func (m *ownMapping) IDColumn(rel *decoder.Relation) string {
+func (m *ownMapping) IDColumn(rel *decoder.Relation) string { return m.columnsOf(rel).ID }
+
+func (m *ownMapping) KeyColumn(rel *decoder.Relation) string { return m.columnsOf(rel).AggregateID }
+
+// columnsOf returns the mapped columns of a table. A renamed table gets the first adopted mapping that fits it.
+func (m *ownMapping) columnsOf(rel *decoder.Relation) event.Columns {
 	mapper, err := rows.MapperOf(m.cfg, rel.Namespace, rel.Name)
 	if err != nil {
 		mapper = m.mapper
 	}
 	for i := range mapper.Tables() {
 		if plan, err := mapper.Compile(rel, i); err == nil {
-			return plan.Columns().ID
+			return plan.Columns()
 		}
 	}
-	return ""
+	return event.Columns{}
 }
 
 func (m *ownMapping) Probe(rel *decoder.Relation, _ string) []route.Probe {

@@ -55,8 +55,8 @@ type Rows interface {
 	Emptied(Selection) *problem.Error
 	// Survey reads the rows that Rows would return, to find out where Kafka may have them.
 	Survey(ctx context.Context, table *slot.Definition) (Survey, error)
-	// TimeColumn returns the index of the column that records when a row was written, or -1.
-	TimeColumn(ctx context.Context, table *slot.Definition) (int, error)
+	// TimeColumn returns the column that records when a row was written.
+	TimeColumn(ctx context.Context, table *slot.Definition) (slot.TimeColumn, error)
 	// Refused describes a selected table that cannot or must not be read, or is nil.
 	Refused(Selection) *problem.Error
 	// Beyond names the records that a connector publishes besides the outbox's events, or is empty.

@@ -17,8 +17,23 @@ import (
 // and all positions that the server reports are multiples of eight, and this one is not.
 func Parked(end pglogrepl.LSN) pglogrepl.LSN { return end - 3 }
 
-// IsParked reports whether a relay left the slot at this position.
-func IsParked(lsn pglogrepl.LSN) bool { return lsn%8 == 5 }
+// parkingRange is how far beyond its last checkpoint a relay parks the slot. Further on, a position that looks parked
+// is one that an operator has moved by a number of bytes.
+const parkingRange = 2 << 20
+
+// looksParked reports whether a position has the form that Parked gives it.
+func looksParked(lsn pglogrepl.LSN) bool { return lsn%8 == 5 }
+
+// IsParkedAfter reports whether a relay whose last checkpoint is at saved can have parked the slot at a position. A
+// checkpoint that no relay has saved sets no limit.
+func IsParkedAfter(saved, slotAt pglogrepl.LSN) bool {
+	return looksParked(slotAt) && (saved == 0 || saved < slotAt && slotAt <= saved+parkingRange)
+}
+
+// isParked reports whether a relay has left the slot at this position, or has found it there and saved none since.
+func (b *Prior) isParked(slotAt pglogrepl.LSN) bool {
+	return IsParkedAfter(b.Stored.LSN, slotAt) || looksParked(slotAt) && b.isAccountedFor(slotAt)
+}
 
 // AheadFor returns the Ahead of a checkpoint at lsn whose relay has had the slot at a later position. The reserve
 // then begins at a parked position, which tells the next relay that a slot up to there is no stranger's.
@@ -33,10 +48,10 @@ func (b *Prior) isAccountedFor(slotAt pglogrepl.LSN) bool {
 		return false
 	}
 	limit := b.Stored.LSN + pglogrepl.LSN(*b.Stored.Ahead)
-	return slotAt+b.Reserve <= limit && IsParked(limit-b.Reserve)
+	return slotAt+b.Reserve <= limit && looksParked(limit-b.Reserve)
 }
 
-// formerAhead is how far a slot can be ahead of a checkpoint without saved_at, as in schema version 1.
+// formerAhead is how far a slot can be ahead of a checkpoint whose Ahead is not known.
 const formerAhead = 64 << 20
 
 // notOurSlot returns why a slot that is ahead of the checkpoint cannot be the one that a relay confirmed,
@@ -58,16 +73,18 @@ func (b *Prior) notOurSlot(found slot.Found) (reason, why string, err error) {
 	case b.LostQuarantine >= c.LSN:
 		// The relay confirmed these events because they were in quarantine. A standby's slot can have that position without the entries.
 		return checkpoint.SlotMissing, "the database has lost entries of the quarantine, and the slot may have passed their events", nil
-	case IsParked(found.Slot) && b.isAccountedFor(found.Slot):
+	case looksParked(found.Slot) && b.isAccountedFor(found.Slot):
 		return "", "", nil // the last relay found the slot there, and saved no position
-	case IsParked(found.Slot) && c.Timeline == found.Timeline && c.Ahead != nil && *c.Ahead > 0 && found.Started != nil:
+	case b.isParked(found.Slot) && c.Timeline == found.Timeline && c.Ahead != nil && *c.Ahead > 0 && found.Started != nil:
 		// A relay writes its last checkpoint, with Ahead zero, before it parks the slot.
 		if restarted, err := found.Started(c.SavedAt); err != nil || !restarted {
 			return "", "", err
 		}
 		return checkpoint.SlotMoved, "the slot is newer than the checkpoint of the relay that has left it, as after a restore", nil
-	case IsParked(found.Slot):
+	case b.isParked(found.Slot):
 		return "", "", nil
+	case looksParked(found.Slot) && c.ExactEpoch != c.Epoch && c.Ahead != nil && *c.Ahead == 0:
+		return "", "", nil // a relay that stores no ExactEpoch may have parked it at any distance, so Kafka is compared
 	case c.Timeline != found.Timeline && found.Synced:
 		return "", "", nil // the old primary's slot, which may be ahead of the replicated checkpoint
 	case c.Timeline != found.Timeline && (c.Ahead == nil || found.Slot > c.LSN+pglogrepl.LSN(*c.Ahead)):
@@ -106,7 +123,7 @@ func (b *Prior) unproven(found slot.Found) (bool, error) {
 		return false, nil
 	case b.gapKnown(found):
 		return false, nil
-	case !IsParked(found.Slot): // the last relay was killed
+	case !b.isParked(found.Slot): // the last relay was killed
 		return true, nil
 	// A relay parked the slot. But a promoted or restored server may have the slot of a later relay than
 	// the one that wrote this checkpoint, and then the position belongs to other WAL.

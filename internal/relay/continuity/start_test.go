@@ -72,6 +72,16 @@ func TestI9WhereASessionBegins(t *testing.T) {
 		{name: "the checkpoint is newer", before: Prior{Stored: stored(0x200)}, found: found(0x100), want: Start{From: 0x200, Delivered: true}},
 		{name: "the checkpoint is of another server", before: Prior{Stored: stored(0xa000)}, found: found(0x100), want: Start{From: 0x100}},
 		{name: "the slot is newer, and the one of before", before: Prior{Stored: stored(0x100)}, found: found(0x200), want: Start{From: 0x200, MaybeAdvanced: true}},
+		{name: "parked at the end of the range", before: Prior{Stored: ahead(0x100, 0)}, found: found(Parked(0x100 + parkingRange)), want: Start{From: Parked(0x100 + parkingRange)}},
+		{
+			name: "moved by bytes beyond that range", before: Prior{Stored: ahead(0x100, 0)}, found: found(Parked(0x108 + parkingRange)),
+			want: Start{From: Parked(0x108 + parkingRange)}, gap: checkpoint.SlotMoved,
+		},
+		{
+			name:   "beyond that range, after a relay that stores no exact offsets",
+			before: Prior{Stored: func() *checkpoint.Checkpoint { c := ahead(0x100, 0); c.Epoch++; return c }()},
+			found:  found(Parked(0x108 + parkingRange)), want: Start{From: Parked(0x108 + parkingRange), MaybeAdvanced: true},
+		},
 		{name: "the slot was never read from", before: Prior{Stored: stored(0x100)}, found: with(found(0x200), unused), want: Start{From: 0x200}, gap: checkpoint.SlotMoved},
 		{name: "it looks so after a crash, and a backfill reaches up to it", before: Prior{Stored: stored(0x100), BackfilledTo: 0x200}, found: with(found(0x200), unused), want: Start{From: 0x200, MaybeAdvanced: true}},
 		{name: "the slot was made after a backfill", before: Prior{Stored: stored(0x100), BackfilledTo: 0x1f8}, found: with(found(0x200), unused), want: Start{From: 0x200}, gap: checkpoint.SlotMoved},

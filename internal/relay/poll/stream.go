@@ -94,6 +94,14 @@ func (s *Stream) Done() <-chan struct{} { return s.done }
 // HeldBack is always nil: only a walsender withholds events.
 func (*Stream) HeldBack() error { return nil }
 
+// HeldUntil returns the end of the lease, or zero for a session without one.
+func (s *Stream) HeldUntil() time.Time {
+	if s.opt.Unmoved {
+		return time.Time{}
+	}
+	return time.Now().Add(s.cursor.LeaseLeft())
+}
+
 // Abort ends the session with slot.ErrClosed. The lease stays until it runs out, or this instance claims it again.
 func (s *Stream) Abort() { s.EndFor(slot.ErrClosed) }
 

@@ -18,7 +18,7 @@ const aggregateID = "4c55df18-b104-476a-a8ef-fee08ab7a99a"
 func reusingKeeper(t *testing.T) (*testKeeper, *sink.Record) {
 	t.Helper()
 	q := newKeeper(t)
-	q.ExpectReuse(sink.Reuse{Unique: map[uint32]bool{0: false}})
+	q.ExpectReuse(sink.Reuse{0: sink.ReusedIDs})
 	return q, &sink.Record{Topic: "t", Value: []byte("active"), Headers: []sink.Header{{Name: "id", Value: []byte(aggregateID)}}}
 }
 

@@ -112,6 +112,7 @@ func (s *Starter) sinkOptions(entries *checkpoint.InQuarantine) sink.Quarantine 
 	o := sink.Quarantine{
 		Keep: s.writer.Keep, TopicAfter: s.opt.TopicAfter, InARow: s.opt.InARow,
 		Groups: s.blockedGroups(entries), WaitOnLoss: s.term.HoldsLostTopics(), Reasons: map[string]string{},
+		InReplay: len(entries.Committed) > 0,
 	}
 	if !s.polls { // polling continues only when all that it has read is settled
 		o.Gather = gatherTime

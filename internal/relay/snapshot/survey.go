@@ -50,7 +50,7 @@ func (m *missing) Survey(ctx context.Context, def *slot.Definition) (backfill.Su
 }
 
 // TimeColumn implements backfill.Rows.
-func (m *missing) TimeColumn(ctx context.Context, def *slot.Definition) (int, error) {
+func (m *missing) TimeColumn(ctx context.Context, def *slot.Definition) (slot.TimeColumn, error) {
 	return m.Snapshot.TimeColumn(ctx, def, m.configuredTimeColumn(def))
 }
 

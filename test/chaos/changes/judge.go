@@ -59,8 +59,8 @@ type history struct {
 	gaps    []gap
 	// warnings are the periods between two healthy states in which a finding said that events may repeat or be reordered.
 	warnings []period
-	// closedAfterKill are the tenants that left the selection, or lost a mapped column, between a kill and the next start. That
-	// relay cannot see that their ids are unique, so it repeats the events that were in flight.
+	// closedAfterKill are the tenants that left the selection, or lost a mapped column, between a kill without exact offsets and
+	// the next start. That relay cannot see that their ids are unique, so it repeats the events that were in flight.
 	closedAfterKill []string
 	// interruptions are the outages of all tables, and the instants at which a person gave cause for another backfill.
 	interruptions []period

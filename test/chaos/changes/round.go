@@ -43,7 +43,7 @@ type round struct {
 	source string
 
 	formerSlot string
-	killed     time.Time // when the relay was last killed
+	killed     time.Time // when the relay was last killed without exact offsets
 	logged     []finding // the last status in the log
 
 	// outage is when a change stopped all tables. It is zero once the operator has finished.

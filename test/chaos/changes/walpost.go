@@ -166,10 +166,22 @@ func (r *round) stopRelay(signal syscall.Signal) {
 		r.relay.End(syscall.SIGKILL)
 	}
 	r.log.Printf("the relay was %s", signal)
-	if signal == syscall.SIGKILL {
+	if signal == syscall.SIGKILL && !r.leftExactOffsets() {
 		r.killed = time.Now()
 	}
 	if signal == syscall.SIGKILL && r.source == "poll" {
 		r.history.interruptions = append(r.history.interruptions, period{time.Now(), time.Now().Add(cursorLease)})
 	}
+}
+
+// leftExactOffsets reports whether the next relay will recognize a killed one's records in every table.
+func (r *round) leftExactOffsets() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), r.opt.Patience)
+	defer cancel()
+	const sql = `select coalesce(bool_and(exact_lsn is not distinct from lsn and exact_epoch = epoch), false) from walpost.checkpoint`
+	var exact bool
+	if err := r.db.QueryRow(ctx, sql).Scan(&exact); err != nil {
+		r.abort(err)
+	}
+	return exact
 }

@@ -1,13 +1,10 @@
-package relay
+package progress
 
 import (
-	"errors"
-
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/sink"
 )
 
-// TakenOverError is what Run returns when another relay of the same slot has claimed the
+// TakenOverError says that another relay of the same slot has claimed the
 // checkpoint.
 type TakenOverError struct{ Err error }
 
@@ -21,10 +18,3 @@ func (e *TakenOverError) Remedy() *problem.Remedy {
 
 // Unwrap gives the cause.
 func (e *TakenOverError) Unwrap() error { return e.Err }
-
-// IsFenced says that Run ended because another relay of the same slot has taken
-// over.
-func IsFenced(err error) bool {
-	_, takenOver := errors.AsType[*TakenOverError](err)
-	return takenOver || sink.IsFenced(err)
-}

@@ -1,4 +1,4 @@
-package relay
+package progress
 
 import (
 	"context"
@@ -34,10 +34,10 @@ func (s *standbys) confirmable(mark, received pglogrepl.LSN) pglogrepl.LSN {
 // notKnown is the position of rows while the server does not tell it.
 const notKnown = pglogrepl.LSN(math.MaxUint64)
 
-// noteStandbyRow is called when such a row was written, and before its event counts as settled. If it
+// NoteStandbyRow is called when such a row was written, and before its event counts as settled. If it
 // fails, nothing is confirmed until it has succeeded.
-func (c *confirmer) noteStandbyRow(ctx context.Context) error {
-	end, err := c.opt.Store.StandbysNeed(ctx)
+func (c *Confirmer) NoteStandbyRow(ctx context.Context) error {
+	end, err := c.standbysNeed(ctx)
 	if err != nil {
 		end = notKnown
 	}
@@ -49,15 +49,15 @@ func (c *confirmer) noteStandbyRow(ctx context.Context) error {
 	return err
 }
 
-// standbyRowUnknown says that the last noteStandbyRow has failed.
-func (c *confirmer) standbyRowUnknown() bool {
+// StandbyRowUnknown says that the last NoteStandbyRow has failed.
+func (c *Confirmer) StandbyRowUnknown() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.standbys.rowsEnd == notKnown
 }
 
-// passedStandbyRows says whether the stream has come past all such rows.
-func (c *confirmer) passedStandbyRows(stream Stream) bool {
+// PassedStandbyRows says whether the stream has come past all such rows.
+func (c *Confirmer) PassedStandbyRows(stream Stream) bool {
 	received, _, _ := stream.Positions()
 	c.mu.Lock()
 	defer c.mu.Unlock()
