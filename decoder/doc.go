@@ -10,7 +10,7 @@
 // transaction of any size needs no buffer here. Rolled-back savepoints never
 // arrive.
 //
-// What it promises (docs/architecture.md has the invariants I1 to I11):
+// What it promises (docs/architecture.md has the invariants I1 to I13):
 //
 //   - Changes come in commit order and, inside a transaction, in statement
 //     order, each with an ordinal that is the same on every replay (I2).

@@ -12,7 +12,7 @@
 // names the gap and the ways out, never a silent re-creation (I6). Stream reads
 // from the slot and confirms to it (I4, I5). Snapshot and Cursor read the rows of
 // outbox tables by SQL: before a first stream, to fill a gap, or for a replay.
-// docs/architecture.md has the invariants I1 to I11.
+// docs/architecture.md has the invariants I1 to I13.
 //
 // The tables are checked by SQL as well as by the stream, because PostgreSQL is
 // silent about a table that left the publication or was created again, and from 18

@@ -22,7 +22,7 @@
 //
 // A domain counts as its base type, and bytea gives its bytes in every role.
 //
-// What it promises (docs/architecture.md has the invariants I1 to I11):
+// What it promises (docs/architecture.md has the invariants I1 to I13):
 //
 //   - A row that does not make an event is a *Reject that names table, column,
 //     event id and LSN (I3).

@@ -15,7 +15,7 @@
 // Such a reject has no LSN: an event does not know its own.
 //
 // Topic names are kept, so that an event costs no allocation; how many is
-// bounded (I7). docs/architecture.md has the invariants I1 to I11.
+// bounded (I7). docs/architecture.md has the invariants I1 to I13.
 //
 // The package does no I/O and does not know which topics exist.
 package route
