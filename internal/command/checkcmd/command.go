@@ -20,13 +20,14 @@ import (
 
 // New returns the command "walpost check".
 func New(a *command.App) *cobra.Command {
-	var beforeUpgrade bool
+	var beforeUpgrade, all bool
 	cmd := &cobra.Command{
 		Use:   "check [flags]",
 		Short: "Check PostgreSQL, Kafka and the schema registry",
 		Long: `Check everything that the relay needs: server settings, privileges, the outbox and its
 mapping, publication and slot; each broker, ACLs, topics and certificates; the schema
-registry. Each line is pass, warn or fail, with the value seen and a fix.
+registry. Each line is pass, warn or fail, with the value seen and a fix. On a terminal,
+the lines that pass are shown only with --all.
 
 It takes the options of "walpost run", changes nothing, and is safe beside a running
 relay. It exits with 3 if a line fails.`,
@@ -35,20 +36,21 @@ relay. It exits with 3 if a line fails.`,
   walpost check --debezium connector.json --worker connect-distributed.properties`,
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			err := runCheck(a, cmd, beforeUpgrade)
+			err := runCheck(a, cmd, beforeUpgrade, all || !cli.IsTerminal(a.Stdout))
 			if err != nil && beforeUpgrade {
 				a.Note("to upgrade without this check, set the Helm chart's value defaults.check.enabled=false")
 			}
 			return err
 		},
 	}
+	cmd.Flags().BoolVar(&all, "all", false, "also show the lines that pass, as when the output is not a terminal")
 	cmd.Flags().BoolVar(&beforeUpgrade, "before-upgrade", slices.Contains(a.Environ, config.BeforeUpgradeEnv+"=true"),
-		"check the topics in use, and only warn of stray rows and of a slot that another program holds ["+config.BeforeUpgradeEnv+"=true]")
+		"check the topics in use, and only warn of rows without a valid topic and of a slot that another program holds ["+config.BeforeUpgradeEnv+"=true]")
 	command.AddRelayFlags(cmd)
 	return cmd
 }
 
-func runCheck(a *command.App, cmd *cobra.Command, beforeUpgrade bool) error {
+func runCheck(a *command.App, cmd *cobra.Command, beforeUpgrade, showPasses bool) error {
 	cfg, err := a.Load(config.NeedPostgres | config.NeedSink)
 	if err != nil {
 		return err
@@ -73,7 +75,7 @@ func runCheck(a *command.App, cmd *cobra.Command, beforeUpgrade bool) error {
 			diagnosis.CheckReport
 		}{!failed, report})
 	} else {
-		_, err = io.WriteString(a.Stdout, checkText(report))
+		_, err = io.WriteString(a.Stdout, checkText(report, showPasses))
 	}
 	if err == nil && failed {
 		return cli.SilentExit(cli.Findings)
@@ -82,7 +84,7 @@ func runCheck(a *command.App, cmd *cobra.Command, beforeUpgrade bool) error {
 }
 
 // checkText groups the lines by part. A fix has a line of its own and is never wrapped, so that it can be pasted.
-func checkText(report diagnosis.CheckReport) string {
+func checkText(report diagnosis.CheckReport, showPasses bool) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
 	for _, part := range []struct {
@@ -91,7 +93,7 @@ func checkText(report diagnosis.CheckReport) string {
 	}{{health.Postgres, "PostgreSQL"}, {health.Kafka, "Kafka"}, {health.Registry, "Schema registry"}, {health.Relay, "Relay"}} {
 		title := part.title + "\n"
 		for _, l := range report.Lines {
-			if l.Part != part.Part {
+			if l.Part != part.Part || l.Severity == health.Pass && !showPasses {
 				continue
 			}
 			text := l.Text
@@ -116,6 +118,10 @@ func checkText(report diagnosis.CheckReport) string {
 			}
 		}
 		if len(skipped) > 0 {
+			if !showPasses { // no line of this part may have been shown
+				b.WriteString(title)
+				title = ""
+			}
 			line("  not checked: %s", strings.Join(skipped, ", "))
 		}
 		if title == "" {
@@ -123,5 +129,8 @@ func checkText(report diagnosis.CheckReport) string {
 		}
 	}
 	line("%d pass, %d warn, %d fail, %d not checked", report.Count(health.Pass), report.Count(health.Warn), report.Count(health.Fail), len(report.NotChecked))
+	if !showPasses && report.Count(health.Pass) > 0 {
+		line("Add --all to see the checks that pass.")
+	}
 	return b.String()
 }

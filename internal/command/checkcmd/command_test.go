@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -66,7 +68,7 @@ func TestCheckSentences(t *testing.T) {
 		diagnosis.CheckRegistries([]diagnosis.CheckRegistryFacts{
 			{Converter: "value", Address: "https://one/", Err: errors.New("connection refused")}, {Converter: "value", Address: "https://two/"},
 		}),
-	))
+	), true)
 	const golden = "testdata/check.golden"
 	if *update {
 		must.OK(t, os.WriteFile(golden, []byte(got), 0o644))
@@ -75,5 +77,30 @@ func TestCheckSentences(t *testing.T) {
 	must.OK(t, err)
 	if diff := cmp.Diff(string(want), got); diff != "" {
 		t.Errorf("%s differs; -update rewrites it:\n%s", golden, diff)
+	}
+}
+
+// TestPassesOnRequest checks that only the passes are hidden, and that a skipped check keeps the title of its part.
+func TestPassesOnRequest(t *testing.T) {
+	t.Parallel()
+	report := diagnosis.CheckReport{
+		Lines: []diagnosis.CheckLine{
+			{Code: "connection", Finding: health.Finding{Part: health.Postgres, Severity: health.Pass}},
+			{Code: "wal_limit", Finding: health.Finding{Part: health.Postgres, Severity: health.Warn}},
+			{Code: "privileges", Finding: health.Finding{Part: health.Postgres, Severity: health.Fail}},
+			{Code: "broker_tcp", Finding: health.Finding{Part: health.Kafka, Severity: health.Pass}},
+		},
+		NotChecked: []diagnosis.CheckSkipped{{Code: "topic_acl", Part: health.Kafka}},
+	}
+	for _, showPasses := range []bool{false, true} {
+		text := checkText(report, showPasses)
+		for part, want := range map[string]bool{
+			"connection": showPasses, "broker_tcp": showPasses, "--all": !showPasses,
+			"wal_limit": true, "privileges": true, "topic_acl": true, "Kafka": true,
+		} {
+			if got := strings.Contains(text, part); got != want {
+				t.Errorf("showPasses is %v, and %s is shown: %v\n%s", showPasses, part, got, text)
+			}
+		}
 	}
 }
