@@ -15,6 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
@@ -759,4 +761,24 @@ func (r *Relay) write(ctx context.Context, mark pglogrepl.LSN, offsets map[sink.
 // holdCheckpoint lets the current term write without a start.
 func (r *Relay) holdCheckpoint() {
 	r.checkpointer.Adopt(progress.Taken{}, progress.Scan{}, slot.History{}, "")
+}
+
+// TestMissingCheckpointIsLoggedOnlyWithSlot: before init, the relay reports only the missing slot.
+func TestMissingCheckpointIsLoggedOnlyWithSlot(t *testing.T) {
+	t.Parallel()
+	for slotError, want := range map[error]int{nil: 1, slot.ErrInUse: 1, slot.ErrNotFound: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			core, logs := observer.New(zap.WarnLevel)
+			b := setupWithLog(t, zap.New(core))
+			b.useStore(&left{unreadable: checkpoint.ErrNoStore})
+			if slotError != nil {
+				b.refuse(&slot.Error{Kind: slotError})
+			}
+			b.start()
+			time.Sleep(3 * time.Second)
+			if got := logs.FilterField(zap.Error(checkpoint.ErrNoStore)).Len(); got != want {
+				t.Errorf("with the slot's error %v: got %d warnings, want %d", slotError, got, want)
+			}
+		})
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jackc/pglogrepl"
+	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/record/event"
@@ -421,6 +422,11 @@ type bench struct {
 
 func setup(t testing.TB) *bench {
 	t.Helper()
+	return setupWithLog(t, zap.NewNop())
+}
+
+func setupWithLog(t testing.TB, log *zap.Logger) *bench {
+	t.Helper()
 	b := &bench{server: newServer(t), kafka: &kafka{}, monitor: &monitor{}, ended: make(chan error, 1)}
 	mapper, err := event.NewMapper([]event.Table{{Schema: "public", Table: "outbox_events"}})
 	must.OK(t, err)
@@ -439,7 +445,7 @@ func setup(t testing.TB) *bench {
 			b.kafka.acked = acked
 			return b.kafka, nil
 		},
-		Translator: route.NewRows(mapper, router), Metrics: noMetrics{}, Store: &left{},
+		Translator: route.NewRows(mapper, router), Metrics: noMetrics{}, Store: &left{}, Log: log,
 	})
 	must.OK(t, err)
 	return b

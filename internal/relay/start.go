@@ -26,6 +26,7 @@ type origin struct {
 
 // begin is called by the pump before the first event of each session or snapshot. The first call starts the term.
 func (t *term) begin(ctx context.Context, from origin) error {
+	t.checkpointer.WarnIfDisabled()
 	if t.kafka == nil {
 		t.claim.Start()
 		return nil

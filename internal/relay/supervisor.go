@@ -289,6 +289,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 	case yield:
 		return 0, cause
 	case waitForSlot:
+		r.checkpointer.WarnIfDisabled()
 		switch {
 		case waiting:
 		case kind.reason == health.OnlyPrinted, kind.reason == health.AnotherProgram:

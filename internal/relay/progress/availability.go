@@ -31,6 +31,7 @@ type availability struct {
 	mu            sync.Mutex
 	off           string // why no checkpoint is written, or empty
 	offHint       *problem.Remedy
+	unlogged      error     // why the checkpoint was disabled, until WarnIfDisabled has logged it
 	checkedAt     time.Time // when isRegainDue last returned true
 	failingSince  time.Time // zero unless writes fail
 	withoutReason string    // why delivery no longer waits for the checkpoint, or empty
@@ -38,12 +39,29 @@ type availability struct {
 
 // Disable stops the writes, because walpost's tables cannot be used.
 func (a *availability) Disable(err error) {
+	a.disableQuietly(err)
+	a.WarnIfDisabled()
+}
+
+// disableQuietly stops the writes, and leaves the warning to WarnIfDisabled.
+func (a *availability) disableQuietly(err error) {
 	a.mu.Lock()
-	first := a.off == ""
+	defer a.mu.Unlock()
+	if a.off == "" {
+		a.unlogged = err
+	}
 	a.off = err.Error()
 	a.offHint = problem.RemedyOf(err)
+}
+
+// WarnIfDisabled logs once that the checkpoint is disabled. A starting relay calls it when it has found its slot:
+// before "walpost init", the missing slot is the only error worth reading.
+func (a *availability) WarnIfDisabled() {
+	a.mu.Lock()
+	err := a.unlogged
+	a.unlogged = nil
 	a.mu.Unlock()
-	if first {
+	if err != nil {
 		a.log.Warn("running without a checkpoint: a crash duplicates in-flight events, a recreated or advanced slot goes undetected, and gaps are forgotten on restart",
 			zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
 	}
@@ -57,6 +75,7 @@ func (a *availability) Enable() {
 	a.withoutReason = ""
 	a.off = ""
 	a.offHint = nil
+	a.unlogged = nil
 	a.mu.Unlock()
 	if before != "" {
 		a.log.Info("checkpoint writes resumed")

@@ -68,8 +68,8 @@ func (c *Checkpointer) CheckUnchanged(ctx context.Context, left *checkpoint.Chec
 	return nil
 }
 
-// beginWithout disables the checkpoint. It refuses if events may wait in a quarantine that this role may
-// not read, because later events would overtake them. read is what could be read of the checkpoint, or nil.
+// beginWithout disables the checkpoint, without a warning yet. It refuses if events may wait in a quarantine that this
+// role may not read, because later events would overtake them. read is what could be read of the checkpoint, or nil.
 func (c *Checkpointer) beginWithout(ctx context.Context, read *checkpoint.Checkpoint, why error) error {
 	if !c.claim.Load().Started() {
 		hidden, err := c.opt.Store.Hidden(ctx)
@@ -81,7 +81,7 @@ func (c *Checkpointer) beginWithout(ctx context.Context, read *checkpoint.Checkp
 		}
 		c.historyHidden.Store(hidden.History && read == nil && pg.SQLState(why) == pgerrcode.InsufficientPrivilege)
 	}
-	c.Disable(why)
+	c.disableQuietly(why)
 	return nil
 }
 

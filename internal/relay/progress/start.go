@@ -79,6 +79,7 @@ func (c *Checkpointer) claimAfter(ctx context.Context, epoch int64, h slot.Histo
 		if err := c.beginWithout(ctx, before, err); err != nil {
 			return nil, err
 		}
+		c.WarnIfDisabled()
 		c.startUnrecorded(h.LSN)
 		return before, nil // the role may still read what was left
 	}
