@@ -37,5 +37,5 @@ func (s *Session) CountWritten(ctx context.Context, conn *pgx.Conn, t slot.Table
 	case err != nil:
 		return 0, "the rows written since transaction " + xid, false
 	}
-	return n, fmt.Sprintf("%d rows written since transaction %s%s", n, xid, times), true
+	return n, fmt.Sprintf("%s written since transaction %s%s", words.Plural(n, "row"), xid, times), true
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/continuity"
@@ -145,7 +146,7 @@ func (t *term) pending() bool {
 // undelivered is ErrDrainIncomplete if anything is in flight or was delivered in part. The pump must have ended.
 func (t *term) undelivered() error {
 	if _, events, _ := t.tracker.Pending(); events > 0 || t.pump.last.isOpen() {
-		return fmt.Errorf("%w: %d events are pending; they are published at the next start", ErrDrainIncomplete, events)
+		return fmt.Errorf("%w: %s pending, to be published at the next start", ErrDrainIncomplete, words.Plural(events, "event"))
 	}
 	return nil
 }

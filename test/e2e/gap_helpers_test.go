@@ -109,7 +109,7 @@ func (o *outbox) recovers(r *relay, n int) {
 // recoversWith is recovers for a gap that has to be given up after this doubt.
 func (o *outbox) recoversWith(doubt string, r *relay, n int) {
 	o.t.Helper()
-	if plan := o.must("recover", "--plan"); !strings.Contains(plan, "rows written since transaction") && !strings.Contains(plan, "all rows") {
+	if plan := o.must("recover", "--plan"); !strings.Contains(plan, " written since transaction") && !strings.Contains(plan, "all rows") {
 		o.t.Errorf("plan:\n%s", plan)
 	}
 	if out := o.recover(doubt, "--wait", "1m"); !strings.Contains(out, "the backfill published") {

@@ -24,7 +24,7 @@ func TestKilledInARefill(t *testing.T) {
 	o.insertMany("order", 11, rows, 97)
 	o.must("init")
 	plan := o.must("recover", "--plan")
-	planned := regexp.MustCompile(`(\d+) rows written since transaction \d+, from 20\S+ to 20\S+Z,`).FindStringSubmatch(plan)
+	planned := regexp.MustCompile(`(\d+) rows? written since transaction \d+, from 20\S+ to 20\S+Z,`).FindStringSubmatch(plan)
 	if planned == nil {
 		t.Fatalf("plan:\n%s", plan)
 	}

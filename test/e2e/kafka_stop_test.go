@@ -123,7 +123,7 @@ func TestKafkaDown(t *testing.T) {
 	if code := r.wait(); code != 1 {
 		t.Errorf("exit code %d after a drain that could not end, want 1", code)
 	}
-	for _, want := range []string{"stopped before everything was delivered", "50 events are pending", "published at the next start"} {
+	for _, want := range []string{"stopped before everything was delivered", "50 events pending", "published at the next start"} {
 		if !strings.Contains(r.logText(), want) {
 			t.Errorf("no %q in the log:\n%s", want, r.logText())
 		}
