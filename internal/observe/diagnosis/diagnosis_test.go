@@ -135,3 +135,13 @@ func TestRightCause(t *testing.T) {
 		}
 	}
 }
+
+func TestKafkaStateNamesMissingTopic(t *testing.T) {
+	t.Parallel()
+	missing := &client.Error{Topic: "orders", Partition: -1, Verdict: client.Verdict{Class: sink.Permanent, Reason: sink.TopicMissing}}
+	f := healthyFacts()
+	f.stalls(health.TopicMissing, missing, holdOf(missing))
+	if s := f.kafkaState(Diagnose(f).Findings); s.Severity != health.Fail || !strings.Contains(s.Detail, missing.Topic) {
+		t.Errorf("got %+v, want a failure that names the topic", s)
+	}
+}

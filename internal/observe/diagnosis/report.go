@@ -330,5 +330,8 @@ func (f *Facts) kafkaState(found []health.Finding) PartState {
 	case k.Err != nil:
 		s = PartState{health.Kafka, "", "not checked", "no response with the settings given here: " + k.Err.Error()}
 	}
+	if at := slices.IndexFunc(found, func(c health.Finding) bool { return c.Code == health.TopicMissing }); at >= 0 {
+		s.Detail += "; " + found[at].Cause
+	}
 	return rated(s, found)
 }
