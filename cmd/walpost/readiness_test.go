@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -27,11 +28,14 @@ var commonCodes = []string{
 	"no_relay", "lagging", "kafka_unreachable", "kafka_refuses", "postgres_unreachable", "topic_missing", "quarantined", "older_rows", "slot_lost", "gap",
 }
 
+// leadsToStatus matches a next step that the page leaves out, because it needs the output of status, or is no step.
+var leadsToStatus = regexp.MustCompile(`\bhint\b|the detail|^Run "walpost status"|^No action is needed`)
+
 func TestReferencePageOfCodes(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
 	b.WriteString("# Finding codes\n\n`walpost status`, the status page, [`/readyz`](../monitoring.md#readiness) and the metric `walpost_finding` report these codes. " +
-		"A finding's own hint is more specific than the next step given here. The [results of `check` and `verify`](check-and-verify.md) are separate.\n\n" +
+		"**Run `walpost status` first:** it shows each finding's cause and fix, and who can apply it. This page has a next step only where it does not depend on that output. The [results of `check` and `verify`](check-and-verify.md) are separate.\n\n" +
 		"The severity is that of the [alert](../monitoring.md#alerts): `page` if events are late, misrouted or may be lost, `ticket` for any other fault, and `none` for information. " +
 		"A code that makes one relay unready pages only after no relay has been ready for several minutes, so a restart or a standby relay pages nobody.\n\n")
 	var links []string
@@ -50,7 +54,10 @@ func TestReferencePageOfCodes(t *testing.T) {
 		if k.Impact >= health.Delays && k.Alert == health.Ticket {
 			t.Errorf("%s delays events, so it must page", code)
 		}
-		fmt.Fprintf(&b, "\n## %s\n\nSeverity: `%s`. %s\n\nNext step (%s): %s\n", code, k.Alert, k.Meaning, k.Role, strings.ReplaceAll(k.Next.String(), `"`, "`")+".")
+		fmt.Fprintf(&b, "\n## %s\n\nSeverity: `%s`. %s\n", code, k.Alert, k.Meaning)
+		if next := k.Next.String(); !leadsToStatus.MatchString(next) {
+			fmt.Fprintf(&b, "\nNext step (%s): %s.\n", k.Role, strings.ReplaceAll(next, `"`, "`"))
+		}
 	}
 	comparePage(t, "codes.md", "internal/relay/health/codes.go", b.String())
 }
