@@ -79,7 +79,7 @@ func baseOptions() []Option {
 		},
 		{
 			Name: "postgres.streaming", Flag: "streaming", Group: groupPostgres, Default: "false",
-			Help: "stream large transactions instead of spilling them; can misroute or lose events, see docs/large-transactions.md",
+			Help: "stream large transactions instead of spilling them; can misroute events, see docs/large-transactions.md",
 			at:   func(c *Config) any { return &c.Postgres.Streaming },
 		},
 		{
