@@ -29,7 +29,7 @@ func TestUpgradingTheRelay(t *testing.T) {
 	s.awaitFlow()
 
 	page := manual.Read(t, "upgrading.md", "The relay")
-	s.sh(relayRole, page.Inline("config validate"))
+	s.sh(relayRole, page.Inline("walpost check"))
 	s.sh(relayRole, page.Inline("config print"))
 	s.sh(ownerRole, page.Inline("walpost init"))
 	s.psql(relayRole, `select snapshot_progress, exact_lsn from walpost.checkpoint`)
