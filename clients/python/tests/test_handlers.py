@@ -1,8 +1,11 @@
 """Handlers and their transactions, without Kafka."""
 
+import asyncio
 import logging
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from contextvars import Context, copy_context
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
@@ -10,6 +13,7 @@ from typing import Any
 import psycopg
 import pytest
 import sqlalchemy
+from asgiref.sync import async_to_sync, sync_to_async
 from django.db import close_old_connections, connections, transaction
 from frameworks import URL, Framework, column, url_for
 from sqlalchemy.ext.asyncio import create_async_engine
@@ -233,6 +237,53 @@ def test_a_django_handler_that_closes_its_connection_is_no_outage(db: psycopg.Co
     with open_inbox(billing) as inbox:
         receive(inbox, "1")
     assert column(db, FAILED) == ["1"]
+
+
+def insert_effect(key: str, alias: str = "default") -> None:
+    connections[alias].cursor().execute("insert into public.effect values (%s)", [key])
+
+
+@pytest.mark.parametrize("already_connected", [False, True])
+def test_a_django_handler_cannot_use_a_second_connection(db: psycopg.Connection, already_connected: bool) -> None:
+    billing = walpost.django.Consumer(**BILLING)
+    insert = sync_to_async(insert_effect)
+
+    @billing.on("Placed")
+    def bill(event: Event) -> None:
+        match key := event.aggregate_id:
+            case "asyncio.run":
+                asyncio.run(insert(key))
+            case "caught":
+                with suppress(Exception):
+                    asyncio.run(insert(key))
+            case "async_to_sync":
+                async_to_sync(insert)(key)
+            case "other alias":
+                asyncio.run(insert(key, "other"))
+
+    if already_connected:  # asgiref's thread keeps its connection
+        asyncio.run(sync_to_async(lambda: connections["default"].ensure_connection())())
+    try:
+        with open_inbox(billing) as inbox:
+            for key in "asyncio.run", "caught", "async_to_sync", "other alias":
+                receive(inbox, key)
+        assert column(db, "select id from effect order by 1") == ["async_to_sync", "other alias"]
+        assert column(db, FAILED) == ["asyncio.run", "caught"]
+        with pytest.raises(RuntimeError, match="async_to_sync"):
+            walpost.django.OutboxTester().deliver(billing, Event.of("invoice", "caught", "Placed", {}))
+    finally:
+        asyncio.run(sync_to_async(connections.close_all)())
+
+
+def test_a_task_that_outlives_its_django_handler_can_use_the_database(db: psycopg.Connection) -> None:
+    billing = walpost.django.Consumer(**BILLING)
+    contexts: list[Context] = []
+    billing.on("Placed")(lambda event: contexts.append(copy_context()))
+    with open_inbox(billing) as inbox, ThreadPoolExecutor(1) as thread:
+        receive(inbox, "1")
+        thread.submit(contexts[0].run, insert_effect, "later").result()
+        thread.submit(connections.close_all).result()
+    assert column(db, "select id from effect") == ["later"]
 
 
 def test_djangos_tester_delivers_to_the_consumers_database(db: psycopg.Connection) -> None:

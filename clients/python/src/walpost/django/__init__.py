@@ -18,6 +18,7 @@ from walpost._event import Event
 from walpost._inbox import logger
 from walpost._outbox import DEFAULT_TABLE, EmitOptions, create_insert
 from walpost._testing import BaseTester
+from walpost.django._guard import only_connection
 
 __all__ = ["Consumer", "OutboxTester", "aemit", "emit"]
 
@@ -85,7 +86,8 @@ class _Database(Database):
             return [] if cursor.description is None else cursor.fetchall()
 
     def call(self, handler: Handler, event: Event) -> object:
-        return handler(event)
+        with only_connection(connections[self._alias]):
+            return handler(event)
 
     def is_lost(self) -> bool:
         connection = connections[self._alias]
@@ -98,7 +100,7 @@ class _ConsumerDatabase(_Database):
 
     def call(self, handler: Handler, event: Event) -> object:
         try:
-            return handler(event)
+            return super().call(handler, event)
         finally:
             for other in connections.all(initialized_only=True):
                 if other.alias != self._alias and other.errors_occurred:
