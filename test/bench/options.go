@@ -91,7 +91,7 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.IntVar(&opt.runs, "repeat", 1, fmt.Sprint("the number of rounds; for single, poll and -handover the default is ", pairedRounds))
 	flags.IntVar(&opt.debeziumRounds, "debezium-rounds", 0, "Debezium drains a backlog only in so many of the last rounds; 0 in all")
 	flags.IntVar(&opt.runs, "runs", 1, "the same as -repeat")
-	flags.IntVar(&opt.events, "events", 500_000, "rows of the backlog, 100 in a transaction; with -packages the default is 10000")
+	flags.IntVar(&opt.events, "events", 500_000, "rows of the backlog, 100 in a transaction; with -packages the default is 500")
 	flags.IntVar(&opt.published, "published", 0, "rows that are in the table, and published, before the phase poll begins")
 	flags.IntVar(&opt.single, "single", 250_000, "transactions of one row")
 	flags.IntVar(&opt.big, "big", 1_000_000, "rows of the one large transaction, or of the update of -busy")
@@ -170,8 +170,8 @@ func (o *options) selectScenarios(given []string) error {
 		if s.events > 0 && !slices.Contains(given, "events") {
 			o.events = s.events
 		}
-		if s.events > 0 && !slices.Contains(given, "warm-up") {
-			o.warmUp = s.events
+		if s.warmUp > 0 && !slices.Contains(given, "warm-up") {
+			o.warmUp = s.warmUp
 		}
 		if len(o.only) == 0 {
 			o.only = s.parts

@@ -2,8 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
 	"time"
 
 	"github.com/google/uuid"
@@ -21,21 +24,20 @@ const (
 )
 
 const (
-	depositsTopic = "outbox.event.account"
 	// depositAccounts get the events in turn. -events and -warm-up are multiples of it.
 	depositAccounts = rowsPerTx
 
-	// createViewSQL creates the examples' view. Its trigger notes the server's clock when the first account reaches one of
-	// two counts of events, so the measurement needs nothing from the consumer and leaves out its start.
+	// createViewSQL creates the examples' view. Its trigger notes the server's clock at each update of the first account,
+	// so the measurement needs nothing from the consumer, and leaves out the time in which the consumer wakes up.
 	createViewSQL = `
 create table account_view (id text primary key, balance bigint not null, events bigint not null);
 create table view_clock (at timestamptz not null default clock_timestamp());
 create function note_clock() returns trigger language plpgsql as 'begin insert into view_clock default values; return null; end';
-create trigger note_clock after insert or update on account_view for each row
-  when (new.id = 'acct-0' and new.events in (%d, %d)) execute function note_clock()`
-	clearConsumerSQL = `truncate account_view, view_clock, processed_events, consumer_positions`
-	viewEventsSQL    = `select coalesce(sum(events), 0) from account_view`
-	viewSecondsSQL   = `select extract(epoch from max(at) - min(at))::float8 from view_clock`
+create trigger note_clock after update on account_view for each row
+  when (new.id = 'acct-0' and new.events > 1) execute function note_clock()`
+	clearViewSQL   = `truncate account_view, view_clock`
+	viewEventsSQL  = `select coalesce(sum(events), 0) from account_view`
+	viewSecondsSQL = `select extract(epoch from max(at) - min(at))::float8 from view_clock`
 )
 
 var (
@@ -49,21 +51,21 @@ func benchPackages(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := r.prepareDeposits(ctx); err != nil {
+	if err := r.exec(ctx, createViewSQL); err != nil {
 		return nil, nil, err
 	}
+	producer, err := kgo.NewClient(kgo.SeedBrokers(r.cluster.Addr()...))
+	if err != nil {
+		return nil, nil, err
+	}
+	defer producer.Close()
 	sheet := newSheet("a consumer of one partition, by its framework", colEventMicros, colOfHandler, colOfLoop)
 	var floors []Floor
 	for _, f := range frameworks {
-		for round := range r.opt.runs {
-			for _, c := range turns(round, f.consumers) {
-				micros, err := r.timeDeposits(ctx, c)
-				if err != nil {
-					return []*Sheet{sheet}, floors, fmt.Errorf("%s, %s: %w", f.name, c.name, err)
-				}
-				sheet.add(f.name, c.name, values{colEventMicros: micros})
-			}
+		if err := r.timeFramework(ctx, f, producer, sheet); err != nil {
+			return []*Sheet{sheet}, floors, fmt.Errorf("%s, %w", f.name, err)
 		}
+		r.say("%s is measured", f.name)
 		sheet.relate(f.name, byPackage, byHandler, colEventMicros, colOfHandler)
 		if sheet.row(f.name, byCopiedLoop) != nil {
 			sheet.relate(f.name, byCopiedLoop, byHandler, colEventMicros, colOfHandler)
@@ -74,24 +76,88 @@ func benchPackages(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	return []*Sheet{sheet}, floors, nil
 }
 
-// depositCount is the number of events that each consumer applies. The last turn of the accounts ends the measurement.
-func (r *rig) depositCount() int { return r.opt.warmUp + r.opt.events + depositAccounts }
+// timeFramework starts and warms up a framework's consumers once, and then lets them take turns in each round.
+func (r *rig) timeFramework(ctx context.Context, f framework, producer *kgo.Client, sheet *Sheet) error {
+	var started []*depositConsumer
+	for _, example := range f.consumers {
+		c, err := r.startDepositConsumer(ctx, example, producer)
+		if err != nil {
+			return fmt.Errorf("%s: %w", example.name, err)
+		}
+		defer c.close()
+		started = append(started, c)
+	}
+	for _, c := range started {
+		if _, err := r.timeDeposits(ctx, c, f.warmUp); err != nil {
+			return fmt.Errorf("%s: %w", c.name, err)
+		}
+	}
+	for round := range r.opt.runs {
+		for _, c := range turns(round, started) {
+			seconds, err := r.timeDeposits(ctx, c, r.opt.events)
+			if err != nil {
+				return fmt.Errorf("%s: %w", c.name, err)
+			}
+			sheet.add(f.name, c.name, values{colEventMicros: seconds * 1e6 / float64(r.opt.events)})
+		}
+	}
+	return nil
+}
 
-// prepareDeposits creates the view, and publishes the records that the relay would make of the examples' events.
-func (r *rig) prepareDeposits(ctx context.Context) error {
-	view := fmt.Sprintf(createViewSQL, r.opt.warmUp/depositAccounts+1, r.depositCount()/depositAccounts)
-	if err := errors.Join(r.exec(ctx, view), r.offsets.create(ctx, topic.Spec{Name: depositsTopic, Partitions: 1})); err != nil {
-		return err
+// depositConsumer is a running exampleConsumer, with a topic and a group of its own.
+type depositConsumer struct {
+	name     string
+	process  *child
+	producer *kgo.Client
+	topic    string
+	sent     int
+	counts   *os.File // the named pipe from which a handler alone reads each turn's number of events; otherwise nil
+}
+
+func (r *rig) startDepositConsumer(ctx context.Context, example exampleConsumer, producer *kgo.Client) (c *depositConsumer, err error) {
+	id := uuid.NewString()
+	c = &depositConsumer{name: example.name, producer: producer, topic: "deposits." + id}
+	args := example.command[1:]
+	if example.name == byHandler {
+		path := filepath.Join(r.dir.Path, id)
+		args = slices.Concat(args, []string{path})
+		c.counts, err = createPipe(path)
+	} else {
+		err = r.offsets.create(ctx, topic.Spec{Name: c.topic, Partitions: 1})
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(r.cluster.Addr()...))
 	if err != nil {
+		return nil, err
+	}
+	c.process, err = r.startWith(append([]string{"TOPIC=" + c.topic, "CONSUMER=" + id}, example.env...), example.command[0], args...)
+	return c, err
+}
+
+// createPipe creates a named pipe, and opens it without waiting for a reader.
+func createPipe(path string) (*os.File, error) {
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		return nil, err
+	}
+	return os.OpenFile(path, os.O_RDWR, 0)
+}
+
+func (c *depositConsumer) close() {
+	c.process.kill()
+	if c.counts != nil {
+		_ = c.counts.Close()
+	}
+}
+
+// send gives the consumer further deposits, as the records that the relay would make of the examples' events.
+func (c *depositConsumer) send(ctx context.Context, count int) error {
+	if c.counts != nil {
+		_, err := fmt.Fprintln(c.counts, count)
 		return err
 	}
-	defer client.Close()
-	records := make([]*kgo.Record, r.depositCount())
-	for n := range records {
-		records[n] = &kgo.Record{
-			Topic: depositsTopic, Key: fmt.Append(nil, "acct-", n%depositAccounts), Value: fmt.Appendf(nil, `{"amount": 1, "n": %d}`, n),
+	records := make([]*kgo.Record, count)
+	for i := range records {
+		n := c.sent + i
+		records[i] = &kgo.Record{
+			Topic: c.topic, Key: fmt.Append(nil, "acct-", n%depositAccounts), Value: fmt.Appendf(nil, `{"amount": 1, "n": %d}`, n),
 			Headers: []kgo.RecordHeader{
 				{Key: "id", Value: []byte(uuid.Must(uuid.NewV7()).String())},
 				{Key: "aggregate_type", Value: []byte("account")},
@@ -102,35 +168,32 @@ func (r *rig) prepareDeposits(ctx context.Context) error {
 			},
 		}
 	}
-	return client.ProduceSync(ctx, records...).FirstErr()
+	c.sent += count
+	return c.producer.ProduceSync(ctx, records...).FirstErr()
 }
 
-// timeDeposits lets a new process and group apply all events, and returns the microseconds for each one after the warm-up.
-func (r *rig) timeDeposits(ctx context.Context, c exampleConsumer) (float64, error) {
-	if err := r.exec(ctx, clearConsumerSQL); err != nil {
+// timeDeposits lets a consumer apply so many events to an empty view, and returns their seconds.
+func (r *rig) timeDeposits(ctx context.Context, c *depositConsumer, events int) (seconds float64, err error) {
+	count := events + 2*depositAccounts // the accounts' first deposits create their rows, and their last ones stop the clock
+	if err := r.exec(ctx, clearViewSQL); err != nil {
 		return 0, err
 	}
-	env := append([]string{"TOPIC=" + depositsTopic, "CONSUMER=" + uuid.NewString()}, c.env...)
-	process, err := r.startWith(env, c.command[0], c.command[1:]...)
-	if err != nil {
+	if err := c.send(ctx, count); err != nil {
 		return 0, err
 	}
-	defer process.kill()
 	var applied int
-	err = testkit.AwaitFor(ctx, 5*patience, 250*time.Millisecond, "the effects", func() (bool, error) {
-		ended := process.ended() // before the count, because a handler alone exits after its last event
-		if err := r.sql.QueryRow(ctx, viewEventsSQL).Scan(&applied); err != nil || applied >= r.depositCount() {
-			return err == nil, err
+	err = testkit.AwaitFor(ctx, 5*patience, 100*time.Millisecond, "the effects", func() (bool, error) {
+		if err := r.sql.QueryRow(ctx, viewEventsSQL).Scan(&applied); err != nil {
+			return false, err
 		}
-		return false, ended
+		return applied >= count, c.process.ended()
 	})
 	if err != nil {
 		return 0, err
 	}
-	if applied != r.depositCount() {
-		return 0, fmt.Errorf("%d events have had %d effects", r.depositCount(), applied)
+	if applied != count {
+		return 0, fmt.Errorf("%d events have had %d effects", count, applied)
 	}
-	var seconds float64
 	err = r.sql.QueryRow(ctx, viewSecondsSQL).Scan(&seconds)
-	return seconds * 1e6 / float64(r.opt.events), err
+	return seconds, err
 }

@@ -25,6 +25,7 @@ const (
 // framework is one example, and what it is compared with.
 type framework struct {
 	name      string
+	warmUp    int
 	consumers []exampleConsumer
 }
 
@@ -65,9 +66,9 @@ func (r *rig) exampleEnv() []string {
 	return []string{"DATABASE_URL=" + r.pg.DSN(database), "KAFKA_BROKERS=" + strings.Join(r.cluster.Addr(), ",")}
 }
 
-// handlerArgs are the arguments of a program that runs a handler alone.
-func (r *rig) handlerArgs(framework string) []string {
-	return []string{framework, strconv.Itoa(r.depositCount()), strconv.Itoa(depositAccounts)}
+// handlerArgs are the first arguments of a program that runs a handler alone.
+func handlerArgs(framework string) []string {
+	return []string{framework, strconv.Itoa(depositAccounts)}
 }
 
 func (r *rig) buildPython(ctx context.Context, from exampleSources) ([]framework, error) {
@@ -86,7 +87,7 @@ func (r *rig) buildPython(ctx context.Context, from exampleSources) ([]framework
 	current := filepath.Join(from.checkout, examples)
 	handler := func(kind string) exampleConsumer {
 		return exampleConsumer{
-			byHandler, append([]string{python, filepath.Join(from.checkout, "test/bench/testdata/handler_alone.py")}, r.handlerArgs(kind)...),
+			byHandler, append([]string{python, filepath.Join(from.checkout, "test/bench/testdata/handler_alone.py")}, handlerArgs(kind)...),
 			append(r.exampleEnv(), "PYTHONPATH="+current+":"+filepath.Join(current, "django_example"), "DJANGO_SETTINGS_MODULE=settings"),
 		}
 	}
@@ -97,10 +98,11 @@ func (r *rig) buildPython(ctx context.Context, from exampleSources) ([]framework
 		script := kind + "_example.py"
 		return []exampleConsumer{handler(kind), consumer(byPackage, from.checkout, script), consumer(byCopiedLoop, from.copied, script)}
 	}
+	warmUp := min(r.opt.warmUp, r.opt.events) // Python has no compiler to warm up
 	return []framework{
-		{"psycopg", withLoop("psycopg")},
-		{"SQLAlchemy", withLoop("sqlalchemy")},
-		{"Django", []exampleConsumer{handler("django"), consumer(byPackage, from.checkout, "django_example/manage.py")}},
+		{"psycopg", warmUp, withLoop("psycopg")},
+		{"SQLAlchemy", warmUp, withLoop("sqlalchemy")},
+		{"Django", warmUp, []exampleConsumer{handler("django"), consumer(byPackage, from.checkout, "django_example/manage.py")}},
 	}, nil
 }
 
@@ -128,7 +130,7 @@ func (r *rig) buildSpring(ctx context.Context, from exampleSources) ([]framework
 	classPath := func(project string) string { return project + "/target/classes:" + project + "/target/lib/*" }
 	handler := func(kind string) exampleConsumer {
 		return exampleConsumer{
-			byHandler, slices.Concat([]string{java, "-cp", classPath(alone) + ":" + classPath(example), "bench.HandlerAlone"}, r.handlerArgs(kind)),
+			byHandler, slices.Concat([]string{java, "-cp", classPath(alone) + ":" + classPath(example), "bench.HandlerAlone"}, handlerArgs(kind)),
 			append(r.exampleEnv(), "SPRING_DATASOURCE_URL=jdbc:postgresql://"+server.Host+server.RequestURI(), "SPRING_DATASOURCE_USERNAME="+server.User.Username()),
 		}
 	}
@@ -136,10 +138,10 @@ func (r *rig) buildSpring(ctx context.Context, from exampleSources) ([]framework
 		return exampleConsumer{name, []string{java, "-cp", classPath(project), class, "consume"}, r.exampleEnv()}
 	}
 	return []framework{
-		{"Spring JDBC", []exampleConsumer{
+		{"Spring JDBC", r.opt.warmUp, []exampleConsumer{
 			handler("jdbc"), consumer(byPackage, example, "example.template.JdbcTemplateExample"), consumer(byCopiedLoop, copied, "example.spring.SpringKafkaExample"),
 		}},
-		{"Spring JPA", []exampleConsumer{handler("jpa"), consumer(byPackage, example, "example.jpa.JpaExample")}},
+		{"Spring JPA", r.opt.warmUp, []exampleConsumer{handler("jpa"), consumer(byPackage, example, "example.jpa.JpaExample")}},
 	}, nil
 }
 

@@ -38,7 +38,8 @@ type scenario struct {
 	flags  string
 	parts  []string
 	window time.Duration // its default for -latency
-	events int           // its default for -events and -warm-up, unless it is 0
+	events int           // its default for -events, unless it is 0
+	warmUp int           // its default for -warm-up, unless it is 0
 }
 
 // need is a set of things that a scenario requires besides PostgreSQL.
@@ -78,8 +79,8 @@ var scenarios = []scenario{
 	{name: "require-event", run: benchRequireEvent, usage: "measure the cost of require-event"},
 	{name: "workers", run: benchWorkers, needs: needKafka, alone: true, usage: "measure package outboxkafka with 1, 16 and 64 workers"},
 	{
-		name: "packages", run: benchPackages, needs: needKafka, alone: true, flags: "only events warm-up", parts: []string{partPython, partSpring}, events: 10_000,
-		usage: "measure the Python and Spring consumers against their handlers alone, and against the loops that they replace; use -repeat 5 or more",
+		name: "packages", run: benchPackages, needs: needKafka, alone: true, flags: "only events warm-up", parts: []string{partPython, partSpring}, events: 500, warmUp: 10_000,
+		usage: "measure the Python and Spring consumers against their handlers alone, and against the loops that they replace; use -repeat 15 or more",
 	},
 	{
 		name: "effect", run: benchEffect, needs: needRelay, alone: true, flags: "warm-up latency profile", window: 8 * time.Second,

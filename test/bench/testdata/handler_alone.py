@@ -1,18 +1,19 @@
 """Calls an example's handler in one transaction for each event, without Kafka or the consumer.
 
-The arguments are psycopg, sqlalchemy or django, EVENTS and ACCOUNTS.
+The arguments are psycopg, sqlalchemy or django, ACCOUNTS, and a named pipe whose lines are numbers of events.
 """
 
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import chain
 from uuid import UUID
 
 from walpost import Event
 
 
-def deposits(count: int, accounts: int) -> Iterator[Event]:
-    for n in range(count):
+def deposits(counts: Iterable[str], accounts: int) -> Iterator[Event]:
+    for n in chain.from_iterable(range(int(count)) for count in counts):
         value = b'{"amount": 1, "n": %d}' % n
         yield Event(id=UUID(int=n), aggregate_type="account", aggregate_id=f"acct-{n % accounts}", type="", value=value)
 
@@ -48,6 +49,7 @@ def with_django(events: Iterator[Event]) -> None:
             update_view(event)
 
 
-framework, count, accounts = sys.argv[1:]
+framework, accounts, pipe = sys.argv[1:]
 apply = {"psycopg": with_psycopg, "sqlalchemy": with_sqlalchemy, "django": with_django}[framework]
-apply(deposits(int(count), int(accounts)))
+with open(pipe) as lines:
+    apply(deposits(lines, int(accounts)))
