@@ -29,6 +29,8 @@ type Recovery struct {
 	// Exact says that every own record from Offsets on belongs to an event that comes again. Such a record then counts
 	// as a copy whatever its id.
 	Exact bool
+	// SlotAhead says that the stream begins after the position at which Offsets were stored; see dedup.Candidate.
+	SlotAhead bool
 	// Writes are the predecessors' last records below Offsets. A partition that has another record there has lost records.
 	Writes map[Partition]dedup.Write
 	// EstimatedCommits says that Record.Committed can be later than the real commit, as with polling.

@@ -30,6 +30,7 @@ type replay struct {
 	ambiguous bool
 
 	exact     bool   // see Recovery.Exact
+	slotAhead bool   // see Recovery.SlotAhead
 	estimated bool   // see Recovery.EstimatedCommits
 	found     bool   // the scan has found events, or may have missed some
 	stale     bool   // the offsets are not exact in this term, whatever is settled
@@ -39,7 +40,8 @@ type replay struct {
 func newReplay(r *Recovery, tail *dedup.Tail, compare bool, replaced []Replaced) replay {
 	p := replay{frontier: newFrontier(r, tail, compare), fromTables: r.Rows, replaced: replaced}
 	p.exact = r.Exact && len(tail.Lost) == 0
-	p.estimated = r.EstimatedCommits
+	p.slotAhead = r.SlotAhead
+	p.estimated = r.EstimatedCommits && !r.Rows
 	p.found = tail.Index.Len() > 0 || len(r.Skip) > 0 || tail.Incomplete() != ""
 	p.stale = r.Rows
 	if tail.Index.Len() > 0 {
@@ -105,12 +107,12 @@ func (p *replay) match(r *Record) bool {
 	kind := p.reuse.kindOf(r.Tag)
 	c := dedup.Candidate{
 		Content: r.content(), Partition: r.Partition, Time: r.Time, Dated: r.Dated,
-		ReusedID: kind == ReusedIDs, Exact: p.exact, MustSend: p.isSentBehind(r),
+		ReusedID: kind == ReusedIDs, Exact: p.exact, SlotAhead: p.slotAhead, MustSend: p.isSentBehind(r),
 	}
 	if !p.fromTables {
 		c.Committed = committed
 	}
-	if kind == DistinctIDs && !p.estimated {
+	if kind != UniqueIDs && !p.estimated {
 		c.RowWritten = committed
 	}
 	return p.matcher.Match(&c)

@@ -26,6 +26,8 @@ func TestI11ReusedID(t *testing.T) {
 		"a record older than its commit":   {reuse: Reuse{0: DistinctIDs}, later: time.Second, records: 2},
 		"a record older than its row":      {reuse: Reuse{0: DistinctIDs}, recovery: Recovery{Rows: true}, later: time.Second, records: 2},
 		"a record older than an estimate":  {reuse: Reuse{0: DistinctIDs}, recovery: Recovery{EstimatedCommits: true}, later: time.Second, records: 1},
+		"a slot that is ahead":             {reuse: Reuse{0: ReusedIDs}, recovery: Recovery{Exact: true, SlotAhead: true}, records: 1},
+		"an older record behind that slot": {reuse: Reuse{0: ReusedIDs}, recovery: Recovery{Exact: true, SlotAhead: true}, later: time.Second, records: 2},
 		"an older record at exact offsets": {reuse: Reuse{0: DistinctIDs}, recovery: Recovery{Exact: true}, later: time.Second, records: 1},
 	} {
 		runVirtual(t, name, func(t *testing.T) {

@@ -24,7 +24,9 @@ type Index struct {
 	schemaIDs codec.SchemaIDs
 	// repeated has the keys whose repetition may be unfinished, each with the run of the copy that was repeated; see order.go.
 	repeated map[keyHash]runID
-	seed     maphash.Seed
+	// doubled has the keys of which two sessions have written equal records. Such a key can have more copies than events.
+	doubled map[keyHash]bool
+	seed    maphash.Seed
 }
 
 // NewIndex returns an empty Index.
@@ -32,7 +34,7 @@ func NewIndex() *Index {
 	return &Index{
 		newest: make(copyTable), extra: make(map[Digest]int), matched: make(map[Digest]struct{}),
 		aliases: make(map[Digest]Digest), epoch: time.Now().Add(-45 * 24 * time.Hour).UnixMilli(),
-		repeated: make(map[keyHash]runID), seed: maphash.MakeSeed(),
+		repeated: make(map[keyHash]runID), doubled: make(map[keyHash]bool), seed: maphash.MakeSeed(),
 	}
 }
 

@@ -20,6 +20,9 @@ type Candidate struct {
 	// Exact says that every own record of the scan belongs to an event that comes again. Such a record is a copy
 	// whatever its id and timestamp.
 	Exact bool
+	// SlotAhead limits Exact to the records that do not predate RowWritten: a relay that cannot write its checkpoint
+	// confirms events, and leaves the older offsets marked as exact.
+	SlotAhead bool
 	// MustSend sends the record even if Kafka has it.
 	MustSend bool
 }

@@ -113,6 +113,27 @@ func TestI2CopyBeforeAnOlderEvent(t *testing.T) {
 	}
 }
 
+// TestI13RepeatedRecordIsNoSpareCopy checks that the second copy of a repeated event does not stand for a later, equal event.
+func TestI13RepeatedRecordIsNoSpareCopy(t *testing.T) {
+	tail := newTail(TailOptions{MaxEvents: 99})
+	for epoch, wrote := range []string{"a1 b1", "a1", "a2"} {
+		for name := range strings.FieldsSeq(wrote) {
+			e := entry{Write: Write{ProducerID: 1}, epoch: int16(epoch), digest: digest(name), key: keyHash(name[0])}
+			tail.addEvent(at("t", 0), e, true)
+		}
+	}
+	m := NewMatcher(tail.Index, 9, false)
+	var matched []string
+	for name := range strings.FieldsSeq("a1 b1 a2 a1") {
+		if m.Match(&Candidate{Content: event(name), ReusedID: true, Exact: true}) {
+			matched = append(matched, name)
+		}
+	}
+	if got := strings.Join(matched, " "); got != "b1" {
+		t.Errorf("%q count as delivered, want only b1", got)
+	}
+}
+
 func TestRecordWithoutIDNeverMatches(t *testing.T) {
 	heartbeat, index := Content{Topic: "t", Value: []byte("v")}, NewIndex()
 	index.Add(NewHasher().Sum(heartbeat))

@@ -292,6 +292,7 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 	// One session writes no event twice, so its equal records are different events.
 	if own && earlier != nil && t.Index.runs.get(earlier.run).producer != session {
 		t.Index.repeated[e.key] = earlier.run
+		t.Index.doubled[e.key] = true
 	}
 	if t.Index.Len() == t.opt.MaxEvents {
 		t.Index.full = true

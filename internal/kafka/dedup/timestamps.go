@@ -23,8 +23,8 @@ func (x *Index) stampOf(t time.Time) stamp {
 
 // proves reports whether a record with an event's content is known to be a copy of that event.
 func (x *Index) proves(found newestCopy, c *Candidate) bool {
-	if c.Exact && x.runs.isOwn(found.run) {
-		return true
+	if c.Exact && x.runs.isOwn(found.run) && !x.doubled[found.key] {
+		return !c.SlotAhead || !x.predatesRow(found, c)
 	}
 	return !c.ReusedID && !x.predatesRow(found, c)
 }
