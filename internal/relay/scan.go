@@ -93,7 +93,6 @@ func (t *term) adoptScan(facts scanFacts, cluster string, taken progress.Taken) 
 	}
 	plan := planScan(facts)
 	plan.IgnoreTraces = t.opt.Connector
-	plan.EstimatedCommits = t.opt.Source.Polls
 	ids := route.SchemaIDsOf(t.opt.Translator)
 	plan.SchemaIDs = ids.Redundant
 	plan.VaryingIDs = ids.Varying

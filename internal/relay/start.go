@@ -82,6 +82,9 @@ func (t *term) start(ctx context.Context, from origin) error {
 	scan := t.adoptScan(facts, cluster, taken)
 	plan := &scan.Recovery
 	plan.Exact = t.beginsAtExactOffsets(taken, facts, &scan)
+	plan.SlotAhead = h.LSN > stored.Position()
+	// A polling peer can publish a row before the commit time that a stream reports for it.
+	plan.EstimatedCommits = t.opt.Source.Polls || len(peers) > 0
 	plan.TransactionalID, plan.Holds, plan.Rows = TransactionalID(h.SystemID, t.opt.SlotName, from.stored), t.confirmer.OnProvenStream, from.tables
 	if stored != nil {
 		t.inVain.set(stored.InVain)
