@@ -124,6 +124,11 @@ const requiredVersion = 2
 
 func (s Schema) outdated() bool { return s.Version > 0 && s.Version < requiredVersion }
 
+// LacksOptionalColumns reports whether the tables work, although their owner has not run the latest migrations.
+func (s Schema) LacksOptionalColumns() bool {
+	return s.Version >= requiredVersion && s.Version < len(migrations)
+}
+
 // upgradable reports whether the role owns tables that lack a migration or their stored version.
 func (s Schema) upgradable() bool { return s.owned && (!s.stored || s.Version < len(migrations)) }
 

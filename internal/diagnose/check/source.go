@@ -45,6 +45,13 @@ func (d *database) checkOwnTables(ctx context.Context) {
 	if err == nil {
 		d.stored, err = checkpoint.Read(ctx, d.conn, name)
 	}
+	var schema checkpoint.Schema
+	if err == nil {
+		schema, err = checkpoint.ReadSchema(ctx, d.conn)
+	}
+	if schema.LacksOptionalColumns() {
+		o.Seen = "the tables in schema walpost work, and lack optional columns until their owner runs a relay or init"
+	}
 	o.CheckOutcome = d.unlessDenied(err)
 }
 
