@@ -76,16 +76,19 @@ func (t *term) sendWhileOpen(stream Stream) (stop func()) {
 
 // watchSilence reads the checkpoint while the stream is too silent to vouch for the slot, until ctx ends.
 func (t *term) watchSilence(ctx context.Context, stream Stream) {
+	pause := claimInterval
 	for !stream.HeldUntil().IsZero() {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(max(time.Until(stream.HeldUntil()), claimInterval)):
+		case <-time.After(max(time.Until(stream.HeldUntil()), pause)):
 		}
+		pause = claimInterval
 		if !t.hasSuspendedEvents() {
 			t.kafka.SendWhileHeld(stream.HeldUntil) // wakes the senders if the server has answered again
 		} else if t.checkClaim(ctx) == nil {
 			t.kafka.ExtendUntil(time.Now().Add(claimLifetime))
+			pause = claimLifetime / 2
 		}
 	}
 }

@@ -119,8 +119,9 @@ func TestUnattendedKafkaOutageInvalidatesSlot(t *testing.T) {
 		o.statements(`select pg_logical_emit_message(true, 'noise', 'x'); select pg_switch_wal(); checkpoint`)
 		return query[bool](o, `select wal_status = 'lost' from pg_replication_slots`)
 	})
+	pair[0].awaitSaid("delivering the events in flight before exiting")
+	pair[1].awaitSaid("waiting to recreate the lost slot")
 	for _, r := range pair {
-		r.awaitSaid("waiting to recreate the lost slot")
 		r.awaitReason("kafka_unreachable")
 	}
 	o.wantRecoveries(0)
