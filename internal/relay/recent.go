@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/jackc/pglogrepl"
@@ -9,44 +10,83 @@ import (
 	"github.com/walpost/walpost/internal/relay/audit"
 )
 
-// recent names, for each outbox table, a transaction whose events were published last. An
-// application cleans its outbox from the old end: as long as its rows are there, nothing
-// newer was deleted. A checkpoint keeps it, and so does a gap.
+// recent tracks, for each outbox table, the transaction whose events were published last. An application cleans its
+// outbox from the old end, so while that transaction's rows exist, no newer row was deleted. Checkpoints and gaps store
+// the transaction, and cleanup keeps its rows and all newer ones, so it must not lag in any table.
 type recent struct {
-	commit atomic.Uint64 // of the newest event that was handed over
-	xid    atomic.Uint64 // with the number of its table in the upper half
-	next   writtenBy     // waits until it is published; guarded by checkpointer.writeLock
-	list   []string      // "xid schema.table"; guarded by checkpointer.writeLock
+	tables atomic.Pointer[[]*recentTable] // by the table's number; replaced when it grows, so that the pump needs no lock
 	rows   audit.NewestRows
 }
 
-type writtenBy struct{ commit, xid uint64 }
+// recentTable is the state of one table. The pump writes the atomic fields, and checkpointer.writeLock guards the others.
+type recentTable struct {
+	commit atomic.Uint64 // of the newest event that was handed over
+	xid    atomic.Uint32 // of that event; zero once it has moved to next
 
-// saw is called for each event.
+	next      writtenBy // waits for the mark, which the newest event of a busy table is always ahead of
+	published uint32    // zero if none is known
+}
+
+// writtenBy identifies a transaction.
+type writtenBy struct {
+	commit pglogrepl.LSN
+	xid    uint32
+}
+
+// saw records that the pump has handed over an event of a table.
 func (r *recent) saw(commit pglogrepl.LSN, xid, table uint32) {
-	r.commit.Store(uint64(commit))
-	r.xid.Store(uint64(table)<<32 | uint64(xid))
-}
-
-// settled adds what is published, as of the low-water mark. Nil: nothing is known yet.
-func (r *recent) settled(mark pglogrepl.LSN, tables []string) []string {
-	for {
-		if r.next.xid != 0 && r.next.commit < uint64(mark) {
-			r.add(uint32(r.next.xid), uint32(r.next.xid>>32), tables)
-			r.next = writtenBy{}
-		}
-		newest := writtenBy{r.commit.Load(), r.xid.Load()}
-		if r.next.xid != 0 || newest.xid == 0 || !r.xid.CompareAndSwap(newest.xid, 0) {
-			return r.list
-		}
-		r.next = newest
-	}
-}
-
-func (r *recent) add(xid, table uint32, tables []string) {
+	tables := r.load()
 	if int(table) >= len(tables) {
-		return
+		grown := slices.Clone(tables)
+		for int(table) >= len(grown) {
+			grown = append(grown, &recentTable{})
+		}
+		r.tables.Store(&grown)
+		tables = grown
 	}
-	// A new list, because a checkpoint may be written with the old one.
-	r.list = stored.WithLastTransaction(r.list, tables[table], xid)
+	tables[table].commit.Store(uint64(commit))
+	tables[table].xid.Store(xid)
+}
+
+// forget discards all transactions when another instance has the slot, because that instance stores newer ones.
+func (r *recent) forget() { r.tables.Store(nil) }
+
+func (r *recent) load() []*recentTable {
+	tables := r.tables.Load()
+	if tables == nil {
+		return nil
+	}
+	return *tables
+}
+
+// settled returns the checkpoint's entries for the tables that have a published transaction before the low-water mark.
+func (r *recent) settled(mark pglogrepl.LSN, names []string) (entries []string) {
+	named := make(map[string]bool) // a table that was recreated may have a second, higher number
+	for number, table := range slices.Backward(r.load()) {
+		table.advance(mark)
+		if table.published == 0 || number >= len(names) || named[names[number]] {
+			continue
+		}
+		named[names[number]] = true
+		entries = append(entries, stored.LastTransactionEntry(names[number], table.published))
+	}
+	return entries
+}
+
+// advance updates the table's published transaction to the newest known one before the mark.
+func (t *recentTable) advance(mark pglogrepl.LSN) {
+	for {
+		if t.next.xid != 0 {
+			if t.next.commit >= mark {
+				return
+			}
+			t.published = t.next.xid
+		}
+		// The id is read first, so that a concurrent event can only make the position later than the id's own.
+		t.next.xid = t.xid.Swap(0)
+		t.next.commit = pglogrepl.LSN(t.commit.Load())
+		if t.next.xid == 0 {
+			return
+		}
+	}
 }

@@ -262,6 +262,7 @@ func (r *Relay) fail(ctx context.Context, t *term, cause error, pace *pacing) (w
 	r.status.set(since, kind.state, kind.reason, cause)
 	if kind.action == waitForSlot || kind.action == awaitAnnouncement {
 		t.yielded = true
+		r.recent.forget()
 		if !r.checkpointer.disabled() { // without a checkpoint, only the monitor can notice a change meanwhile
 			r.publication.forget()
 		}

@@ -67,9 +67,7 @@ func TestLastTransaction(t *testing.T) {
 		equal(t, table, xid, want)
 		equal(t, table+" found", found, want != "")
 	}
-	before := slices.Clone(recentEntries)
-	same(t, "replaced", WithLastTransaction(before, `public."a b"`, 800), []string{before[0], before[1], before[3], `800 public."a b"`})
-	same(t, "the argument", before, recentEntries)
+	equal(t, "entry", LastTransactionEntry(`public."a b"`, 800), `800 public."a b"`)
 }
 
 func TestLastRow(t *testing.T) {

@@ -2,7 +2,6 @@ package stored
 
 import (
 	"encoding/json"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -32,13 +31,9 @@ func LastTransaction(recent []string, table string) (xid string, found bool) {
 	return "", false
 }
 
-// WithLastTransaction returns a copy of recent in which xid is the last transaction of a table.
-func WithLastTransaction(recent []string, table string, xid uint32) []string {
-	others := slices.DeleteFunc(slices.Clone(recent), func(entry string) bool {
-		_, name, _ := strings.Cut(entry, " ")
-		return name == table
-	})
-	return append(others, strconv.FormatUint(uint64(xid), 10)+" "+table)
+// LastTransactionEntry returns the entry that names xid as the last transaction of a table.
+func LastTransactionEntry(table string, xid uint32) string {
+	return strconv.FormatUint(uint64(xid), 10) + " " + table
 }
 
 // LastRow identifies the row up to which a table with increasing numbers is published. The digests of its values find
