@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/base/cli"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/proc"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
@@ -200,17 +199,10 @@ func (s *growthSite) publishAll(flags ...string) step {
 	})
 }
 
-// deleting runs a step, and waits until the ledger has every expired row that cleanup may delete.
+// deleting runs a step, and waits until no expired row is left, which the ledger shows.
 func (s *growthSite) deleting(cleanUp step) step {
-	return func(ctx context.Context) error {
-		kept, err := s.countKeptAsLast(ctx)
-		if err != nil {
-			return err
-		}
-		if err := cleanUp(ctx); err != nil {
-			return err
-		}
-		query := fmt.Sprintf("select coalesce(sum(events), 0) >= %d - %d from walpost.cleaned", s.rows, kept)
+	return inOrder(cleanUp, func(ctx context.Context) error {
+		query := fmt.Sprintf("select coalesce(sum(events), 0) >= %d from walpost.cleaned", s.rows)
 		if s.relay != nil {
 			return s.awaitSQL(query)(ctx)
 		}
@@ -219,29 +211,7 @@ func (s *growthSite) deleting(cleanUp step) step {
 			return err
 		}
 		return errors.New("cleanup has left expired rows")
-	}
-}
-
-// countKeptAsLast counts the expired rows that are not older than the transaction which the checkpoint names for their
-// table. Each checkpoint updates that for only one table, so it can precede the backlog of another.
-func (s *growthSite) countKeptAsLast(ctx context.Context) (total int64, err error) {
-	var recent []string
-	if err := s.sql.QueryRow(ctx, "select recent from walpost.checkpoint").Scan(&recent); err != nil {
-		return 0, err
-	}
-	for _, table := range s.tables {
-		xid, isNamed := stored.LastTransaction(recent, table)
-		if !isNamed {
-			continue
-		}
-		var rows int64
-		query := "select count(*) from " + table + " where aggregate_id <> 'current' and age(xmin) <= age($1::text::xid)"
-		if err := s.sql.QueryRow(ctx, query, xid).Scan(&rows); err != nil {
-			return 0, err
-		}
-		total += rows
-	}
-	return total, nil
+	})
 }
 
 func (s *growthSite) awaitQuarantined(events int) step {
