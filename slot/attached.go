@@ -35,6 +35,8 @@ type Attachments struct {
 	Omitted []Partition `json:"-"`
 	// NeedsSession reports that the stream must restart after the attachments, which ends such an omission.
 	NeedsSession bool `json:"-"`
+
+	interrupted bool // the table has been outside the publication since, so its partitions may have rows that no check has covered
 }
 
 // Partition is one attachment of a partition to an outbox table.
@@ -108,6 +110,39 @@ func (c coverage) previous() *Published {
 	return cmp.Or(c.before, c.stored)
 }
 
+// previousTables returns the tables of the previous check. They include the partitioned ones that were published earlier
+// and waited then, because a table's own gap does not cover the older rows of its partitions.
+func (c coverage) previousTables() tableSet {
+	previous := c.previous()
+	if previous == nil {
+		return nil
+	}
+	known := previous.ByOID()
+	for _, t := range previous.Waiting {
+		if t.Attached != nil {
+			attached := *t.Attached
+			attached.interrupted = true
+			known[t.OID] = &PublishedTable{Table: t.Table, OID: t.OID, Attached: &attached}
+		}
+	}
+	return known
+}
+
+// waitingTables returns the selection's waiting tables, each with the attachments that it had when it was last published.
+func (c coverage) waitingTables() []WaitingTable {
+	list := slices.Clone(c.selection.Waiting)
+	if len(list) == 0 {
+		return list
+	}
+	known := c.previousTables()
+	for i, t := range list {
+		if known[t.OID] != nil {
+			list[i].Attached = known[t.OID].Attached
+		}
+	}
+	return list
+}
+
 // previousXID returns the oldest running transaction of the previous check, or "".
 func (c coverage) previousXID() string {
 	if previous := c.previous(); previous != nil && previous.Looked != nil {
@@ -160,7 +195,7 @@ func (c coverage) checkAttached(ctx context.Context, conn *pgx.Conn, tables tabl
 	if c.previous() == nil {
 		return nil
 	}
-	known := c.previous().ByOID()
+	known := c.previousTables()
 	for _, t := range tables {
 		if was := known[t.OID]; t.Attached != nil && was != nil && was.Attached != nil {
 			t.Attached.keepDetached(was.Attached, c.previousXID())
@@ -224,7 +259,7 @@ func (c coverage) partition(a attachment, t, was *PublishedTable) Partition {
 // accountedBefore returns a transaction id such that a table's older rows have passed the stream, a comparison or a gap.
 // It is empty if there is none. xid is the oldest running transaction of the check that has produced a.
 func (a *Attachments) accountedBefore(oid uint32, xid string) string {
-	if _, attached := a.Links[oid]; attached && !slices.Contains(a.Unchecked, oid) {
+	if _, attached := a.Links[oid]; attached && !a.interrupted && !slices.Contains(a.Unchecked, oid) {
 		return xid
 	}
 	return a.Since[oid]

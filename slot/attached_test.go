@@ -147,6 +147,51 @@ func TestI9ReattachedPartition(t *testing.T) {
 	wantPending(t, checkAfter(checkAfter(now, "600"), "700", attachPart), "500")
 }
 
+// TestI9AttachedAcrossAnInterruption checks the attachments of a selected table that leaves the publication and returns.
+// Its gap covers only the rows that were written meanwhile, so older rows of a new partition still need their comparison.
+func TestI9AttachedAcrossAnInterruption(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		before, meanwhile []string
+		compared          bool
+		pending           int
+	}{
+		"pending before":       {before: []string{attachPart}, pending: 1},
+		"attached meanwhile":   {meanwhile: []string{attachPart}, pending: 1},
+		"reattached meanwhile": {before: []string{attachPart}, compared: true, meanwhile: []string{detachPart, attachPart}, pending: 1},
+		"compared before":      {before: []string{attachPart}, compared: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			conn, _, mark := partitionedBox(t, 0)
+			exec(t, conn, append([]string{createPart, fillPart, "create table tenant (n int)", "alter publication pub add table tenant"}, c.before...)...)
+			now := checkBox(t, conn, mark)
+			if c.compared {
+				now = checkCompared(t, conn, now)
+			}
+			box := WaitingTable{Table: now.Tables[0].Table, OID: now.Tables[0].OID}
+			tenant := Table{"public", "tenant"}
+			checkAfterRestart := func(selection Matches) {
+				var look Info
+				must.OK(t, conn.QueryRow(t.Context(), "select pg_current_xact_id()::text").Scan(&look.OldestXID))
+				next := coverage{publication: "pub", selected: selection.Tables, selection: selection, stored: marked(now.MarkAt(&look))}
+				var err error
+				now, err = next.check(t.Context(), conn)
+				must.OK(t, err)
+			}
+			exec(t, conn, append([]string{"alter publication pub drop table box"}, c.meanwhile...)...)
+			for range 2 {
+				checkAfterRestart(Matches{Tables: []Table{tenant}, Waiting: []WaitingTable{box}})
+			}
+			exec(t, conn, "alter publication pub add table box")
+			checkAfterRestart(Matches{Tables: []Table{tenant, box.Table}})
+			if pending := now.PendingPartitions(); len(pending) != c.pending || c.pending > 0 && pending[0].Since != "" {
+				t.Errorf("got the pending comparisons %+v, want %d of a whole partition", pending, c.pending)
+			}
+		})
+	}
+}
+
 // TestAttachedPartitionIsLocked checks that a lock fails no check, and that the partition then counts as filled.
 func TestAttachedPartitionIsLocked(t *testing.T) {
 	t.Parallel()

@@ -148,7 +148,7 @@ func (c coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publicati
 			Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),
 		}
 	}
-	published := &Published{Publication: *p, Waiting: c.selection.Waiting, Incomplete: c.selection.Err != nil}
+	published := &Published{Publication: *p, Waiting: c.waitingTables(), Incomplete: c.selection.Err != nil}
 	defs, err := found.definitions(func(t Table) bool { return slices.Contains(c.selected, t) })
 	if err == nil {
 		published.Dropped, err = c.dropped(ctx, conn, tables, defs)

@@ -27,4 +27,6 @@ type WaitingTable struct {
 	OID uint32
 	// LastPublished is, in a Mark, the last check at which they did. It is nil if they never have.
 	LastPublished *Looked `json:",omitempty"`
+	// Attached are the table's attachments at that check, with which the check after its return compares.
+	Attached *Attachments `json:",omitempty"`
 }
