@@ -26,7 +26,8 @@ create table if not exists walpost.poll_cursor (
   -- `marks`, which tells it from a later row with the same number.
   window_seq        bigint[] not null default '{}',
   -- The position of each of those rows. Another row's position is its number - `window_seq` + `window_position`.
-  -- Two more elements can follow: the sequence number up to which no row is missing, and the count of deleted rows then.
+  -- Up to three more elements can follow: the sequence number up to which no row is missing, the count of deleted rows
+  -- then, and a number that `TRUNCATE` changes.
   window_position   bigint[] not null default '{}',
   -- The instance that took the lease last.
   owner             text not null default '',

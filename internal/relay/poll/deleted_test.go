@@ -82,6 +82,8 @@ func TestDeletedRows(t *testing.T) {
 	steps := func(list ...func(*purged)) []func(*purged) { return list }
 	insert := func(rows int) func(*purged) { return func(p *purged) { p.insert(rows) } }
 	purge := func(last int) func(*purged) { return func(p *purged) { p.purge(last) } }
+	run := func(sql string) func(*purged) { return func(p *purged) { testkit.ExecOn(p.t, p.db, sql) } }
+	truncate := run("alter table outbox_events disable trigger user; truncate outbox_events") // an application's own table has no such guard
 	crash := func(p *purged) { p.session.Abort() }
 	receive := func(p *purged) { p.session.await(p.t) }
 	confirm := func(p *purged) { p.session.Confirm(p.session.await(p.t).position + 1) }
@@ -89,11 +91,14 @@ func TestDeletedRows(t *testing.T) {
 		gaps  int
 		steps []func(*purged)
 	}{
-		"purge while running":  {1, steps(insert(2), purge(all))},
-		"purge during a stop":  {1, steps(stop, insert(2), purge(all), insert(1), start)},
-		"purge after a crash":  {1, steps(crash, insert(2), purge(all), start)},
-		"read but unconfirmed": {1, steps(insert(2), receive, crash, purge(all), start)},
-		"reported once":        {1, steps(insert(2), purge(all), publish, stop, start)},
+		"purge while running":    {1, steps(insert(2), purge(all))},
+		"purge during a stop":    {1, steps(stop, insert(2), purge(all), insert(1), start)},
+		"purge after a crash":    {1, steps(crash, insert(2), purge(all), start)},
+		"read but unconfirmed":   {1, steps(insert(2), receive, crash, purge(all), start)},
+		"reported once":          {1, steps(insert(2), purge(all), publish, stop, start)},
+		"truncate while running": {1, steps(insert(2), truncate)},
+		"truncate during a stop": {1, steps(stop, insert(2), truncate, insert(1), start)},
+		"a second truncate":      {1, steps(truncate, publish, stop, insert(2), truncate, start)},
 		"beside an open transaction": {1, steps(func(p *purged) {
 			p.insert(2)
 			tx := p.begin()
@@ -110,6 +115,9 @@ func TestDeletedRows(t *testing.T) {
 		"rollback, then a purge":         {0, steps(rollBack, publish, purge(all))},
 		"the same, and then a crash":     {0, steps(rollBack, publish, purge(all), publish, crash, start)},
 		"both, and a published row left": {0, steps(rollBack, purge(2))},
+		"truncate of published rows":     {0, steps(truncate, publish, insert(2))},
+		"truncate, then a rollback":      {0, steps(truncate, publish, stop, rollBack, start)},
+		"rollback and a rewrite":         {0, steps(rollBack, run("vacuum full outbox_events"))},
 		"late commit": {0, steps(func(p *purged) {
 			tx := p.begin()
 			p.insert(1)

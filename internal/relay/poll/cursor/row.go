@@ -33,6 +33,7 @@ type Entry struct{ Number, Digest int64 }
 type Tally struct {
 	Number  int64 // the sequence numbers up to this one are accounted for
 	Deleted int64 // the count of rows that others had deleted by then
+	Files   int64 // a sum over the table's files then, which TRUNCATE changes
 }
 
 // Edge is a snapshot and the server's time when it was taken.
@@ -106,7 +107,7 @@ func (r *Row) updateSQL(tally *Tally, leaseUntil, condition string) string {
 		positions = append(positions, w.Start.Position)
 	}
 	if tally != nil {
-		positions = append(positions, tally.Number, tally.Deleted)
+		positions = append(positions, tally.Number, tally.Deleted, tally.Files)
 	}
 	if len(r.Entries) > 0 {
 		keys = Digests(r.Entries)
@@ -129,7 +130,8 @@ func (c *Cursor) load(result pgx.Row) error {
 		c.Windows = append(c.Windows, Window{Edge{end, times[i]}, position.Map{Key: keys[i], Position: positions[i]}})
 	}
 	if rest := positions[len(ends):]; len(rest) >= 2 {
-		c.Tally.Store(&Tally{Number: rest[0], Deleted: rest[1]})
+		rest = append(rest, 0) // a stored tally may lack Files
+		c.Tally.Store(&Tally{Number: rest[0], Deleted: rest[1], Files: rest[2]})
 	}
 	for i, number := range numbers {
 		c.Entries = append(c.Entries, Entry{Number: number})

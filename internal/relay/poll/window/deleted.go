@@ -19,11 +19,16 @@ const (
 	publishedLeftSQL = `select coalesce(min({number}) <= {high}, false) from {table}`
 	unreadSQL        = `select count(*) from {table} where {number} > {base} and {number} <= {last}
    and ({number} > {high} or not pg_visible_in_snapshot(tx, {read}))`
+	// filesSQL returns a number that changes when the table or a partition is truncated or rewritten, but not when a
+	// partition is created. It locks no table.
+	filesSQL = `
+with recursive tree (relid) as (select $1::bigint::oid union all select inhrelid from pg_inherits join tree on inhparent = relid)
+select coalesce(sum((select relfilenode::bigint from pg_class where oid = relid and relfilenode <> oid)), 0)::bigint from tree`
 )
 
 // deletionWatch notices rows that were deleted before the reader saw them. It takes three signs between two checks:
-// the sequence gave numbers that no row has or can still get, PostgreSQL counted deletions by others than walpost, and
-// no published row is left. A rollback explains the first, and a purge by age the second while older rows remain.
+// the sequence gave numbers that no row has or can still get, others than walpost have deleted rows or truncated the table,
+// and no published row is left. A rollback explains the first, and a purge by age the second while older rows remain.
 type deletionWatch struct {
 	checkedAt time.Time
 	known     bool  // base and deleted are set
@@ -31,6 +36,7 @@ type deletionWatch struct {
 	high      int64 // the highest number that was read, or base
 	seen      int64 // the rows above base that were read
 	deleted   int64 // the count of deleted rows that belongs to base
+	files     int64 // the result of filesSQL that belongs to base
 	caughtUp  bool  // the last query found no new row
 
 	suspect *suspect
@@ -51,6 +57,7 @@ func (d *deletionWatch) resume(tally *cursor.Tally, published int64) {
 	if tally != nil {
 		d.known = true
 		d.deleted = tally.Deleted
+		d.files = tally.Files
 		d.accountFor(max(tally.Number, published))
 	}
 }
@@ -61,9 +68,9 @@ func (d *deletionWatch) tally() *cursor.Tally {
 	case !d.known:
 		return nil
 	case d.suspect != nil:
-		return &cursor.Tally{Number: d.base, Deleted: d.deleted}
+		return &cursor.Tally{Number: d.base, Deleted: d.deleted, Files: d.files}
 	}
-	return &cursor.Tally{Number: d.high, Deleted: d.deleted}
+	return &cursor.Tally{Number: d.high, Deleted: d.deleted, Files: d.files}
 }
 
 // accountFor excludes the numbers up to last from later checks.
@@ -112,8 +119,13 @@ func (r *Reader) checkDeletions(ctx context.Context, conn *pgx.Conn) error {
 	if count.Lately { // cleanup's ledger is ahead of the server's count
 		count.Rows = max(count.Rows, d.deleted)
 	}
+	var files int64 // PostgreSQL does not count the rows that TRUNCATE removes
+	err = conn.QueryRow(ctx, filesSQL, int64(r.table.OID)).Scan(&files)
+	if err != nil {
+		return pg.Describe(err)
+	}
 	if !d.known {
-		d.resume(&cursor.Tally{Number: last, Deleted: count.Rows}, last)
+		d.resume(&cursor.Tally{Number: last, Deleted: count.Rows, Files: files}, last)
 		r.Cursor.Tally.Store(d.tally())
 		return nil
 	}
@@ -127,7 +139,7 @@ func (r *Reader) checkDeletions(ctx context.Context, conn *pgx.Conn) error {
 	}
 	rose := count.Rows > d.deleted || count.Rows < d.deleted && count.Rows > 0 // a reset of the statistics lowers the count
 	switch {
-	case d.suspect != nil || emptied && rose:
+	case d.suspect != nil || emptied && (rose || files != d.files):
 		if settled, err := r.judgeSuspect(ctx, conn, last); !settled {
 			return err
 		}
@@ -143,6 +155,7 @@ func (r *Reader) checkDeletions(ctx context.Context, conn *pgx.Conn) error {
 		d.accountFor(d.lateUpTo)
 	}
 	d.deleted = count.Rows
+	d.files = files
 	return nil
 }
 
