@@ -50,3 +50,31 @@ func TestI6ConnectorFirstStart(t *testing.T) {
 		finish(o, connector, worker)
 	})
 }
+
+// TestConnectorRestartInAnIdleDatabase restarts a connector without walpost's tables before anything was written.
+func TestConnectorRestartInAnIdleDatabase(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	for mode, older := range map[string]int{"initial": 10, "no_data": 0} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			o := connectorOutbox(t, 10)
+			o.statements("drop schema walpost cascade; create role " + o.slot + " login replication; grant select on out to " + o.slot)
+			connector, worker := o.connectorFiles(map[string]string{"snapshot.mode": mode, "database.user": o.slot})
+			o.withFiles(0, connector, worker, "init", "--checkpoint=false")
+			first := o.runDebezium(connector, worker)
+			first.awaitReady()
+			o.awaitConfirmed()
+			first.stop()
+
+			o.debeziumRows(11, 10, 97)
+			second := o.runDebezium(connector, worker)
+			second.awaitReady()
+			o.awaitConfirmed()
+			second.stop()
+			if got := len(o.read("order")); got != older+10 {
+				t.Errorf("got %d records, want %d", got, older+10)
+			}
+		})
+	}
+}

@@ -65,6 +65,18 @@ func (r *Reader) endFirstStart(ctx context.Context) error {
 	return r.firstStart().End(ctx, conn)
 }
 
+// touchSlot commits a transaction without events, which the stream then adds to the slot's statistics. Without walpost's
+// tables, only they show the next start that the snapshot was delivered, and an idle database would leave them at zero.
+func (r *Reader) touchSlot(ctx context.Context) error {
+	conn, err := pg.Connect(ctx, r.Hosts.Writable(), r.Application)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	_, err = conn.Exec(ctx, "create temporary table walpost_snapshot_delivered () on commit drop")
+	return err
+}
+
 // finishFirstStart removes a note that has outlived the creation of the slot, as after a crash. It waits for an instance
 // that is still creating the slot, which vanishes if that instance fails.
 func (r *Reader) finishFirstStart(ctx context.Context, conn *pgx.Conn, info *slot.Info) error {

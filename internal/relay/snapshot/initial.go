@@ -279,6 +279,12 @@ func (i *initial) MakeSlot(ctx context.Context) error {
 	default:
 		i.r.Log.Warn("cannot record that the snapshot was delivered; the next start with --snapshot initial may repeat it",
 			zap.Stringer("hint", problem.Do("run %q to create the checkpoint tables", walpost.Init)))
+		if i.r.Outbox.Connector && !i.laterSlot && i.r.Outbox.SnapshotMode != ModeInitialOnly { // endFirstStart has touched a later slot
+			err = i.r.touchSlot(ctx)
+		}
+		if err != nil {
+			i.r.Log.Debug("the next start asks about the snapshot, unless the slot has streamed a transaction by then", zap.Error(err))
+		}
 	}
 	return nil
 }
