@@ -78,8 +78,8 @@ func (p *pump) screenUnasked(c *decoder.Change, publish bool, err error) (bool, 
 	}
 	cause := rowchange.TooLarge(c, nil)
 	if p.large.isIncomplete(c) {
-		if !p.quarantine.On() || !p.quarantine.ReserveUnasked(0) {
-			p.log.Warn("skipping an oversized logical message: the quarantine has no room for it", zap.Error(cause),
+		if !p.quarantine.On() {
+			p.log.Warn("skipping an oversized logical message: there is no quarantine", zap.Error(cause),
 				zap.String("prefix", fmt.Sprintf("%.100s", c.Message.Prefix)), zap.String("hint", unaskedHint))
 			return false, nil
 		}

@@ -69,3 +69,22 @@ func TestOversizedMessages(t *testing.T) {
 		t.Errorf("%d messages and %d stored parts, want 4 and none", records, parts)
 	}
 }
+
+// TestOversizedMessagesBeyondTheShare checks that each oversized message gets an entry although the tenth is full.
+func TestOversizedMessagesBeyondTheShare(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
+	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("message"), Partitions: 1})
+	connector, worker := o.connectorFiles(with("topic.prefix", o.prefix, "key.converter", connectJSON, "value.converter", connectJSON))
+	o.withFiles(0, connector, worker, "init")
+	r := o.runDebezium(connector, worker, "--max-event-bytes", "4MiB", "--quarantine-max-events", "10")
+	const forKafka, forRelay = 1_500_000, 5_000_000
+	for i, size := range []int{forKafka, forKafka, forRelay} {
+		o.exec(`select pg_logical_emit_message(true, 'orders', repeat('x', $1))`, size)
+		o.awaitQuarantined("refused", i+1)
+	}
+	o.exec(`select pg_logical_emit_message(true, 'orders', 'x')`)
+	o.awaitCount("message", 1)
+	r.stop()
+}

@@ -32,7 +32,13 @@ func blocksGroup(r sink.Quarantined) bool {
 	return !isUnasked(r) || r.Scope != sink.Refused || r.Reason == sink.Unavailable
 }
 
-// filter drops the unasked messages beyond their share, which is a tenth of the quarantine.
+// isOversized reports whether Kafka has refused a record for its size.
+func isOversized(r sink.Quarantined) bool {
+	return r.Reason == sink.MessageTooLarge || r.Reason == sink.RecordListTooLarge || r.Reason == sink.RequestTooLarge
+}
+
+// filter drops the unasked messages beyond their share, which is a tenth of the quarantine. It keeps oversized ones,
+// at which Debezium would stop, so the relay stalls if they fill the whole quarantine.
 func (f *unaskedFilter) filter(events []sink.Quarantined) []sink.Quarantined {
 	if !slices.ContainsFunc(events, isUnasked) {
 		return events
@@ -44,7 +50,7 @@ func (f *unaskedFilter) filter(events []sink.Quarantined) []sink.Quarantined {
 		if !isUnasked(e) {
 			return false
 		}
-		if e.Row || f.fits(kept, int64(len(e.Value))) { // ReserveUnasked has admitted a row
+		if e.Row || isOversized(e) || f.fits(kept, int64(len(e.Value))) { // a row is too large for the relay
 			kept.add(len(e.Value))
 			return false
 		}

@@ -1,6 +1,7 @@
 package quarantine
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -98,6 +99,29 @@ func TestShareOfUnaskedMessages(t *testing.T) {
 	}
 	if states[checkpoint.StateTopic] != 1 || states[checkpoint.StateRefused] != 3 {
 		t.Errorf("kept: %v", states)
+	}
+}
+
+// TestOversizedUnaskedBeyondTheShare checks that a message that is too large for Kafka is never dropped: it takes room
+// outside of the tenth, and waits once the quarantine is full.
+func TestOversizedUnaskedBeyondTheShare(t *testing.T) {
+	t.Parallel()
+	for _, reason := range []string{sink.MessageTooLarge, sink.RecordListTooLarge, sink.RequestTooLarge} {
+		var k keeping
+		q := newKeeper(t)
+		*q.opt = Options{Store: &k, MaxEvents: 30, MaxBytes: 1000}
+		keep := func(ordinal uint32) error {
+			record := &sink.Record{Topic: "t", Value: make([]byte, 600), Tag: sink.Tag{Tx: 7, Ordinal: ordinal, Source: sink.Unasked}}
+			return q.Keep(t.Context(), []sink.Quarantined{{Record: record, Scope: sink.Refused, Reason: reason}})
+		}
+		err := errors.Join(keep(1), keep(2))
+		if err != nil || len(k.list) != 2 {
+			t.Errorf("%s: %d messages are kept, want 2: %v", reason, len(k.list), err)
+		}
+		err = keep(3)
+		if !errors.Is(err, ErrFull) {
+			t.Errorf("%s: a full quarantine returns %v", reason, err)
+		}
 	}
 }
 
