@@ -173,6 +173,7 @@ func (s *Snapshot) open(ctx context.Context) error {
 			return describe("take a snapshot", err)
 		}
 	}
+	rememberKeys(s.conn)
 	for _, def := range s.opt.Tables {
 		// A table that cannot be read is found before anything is published. The statement
 		// also locks the table: from here on, a session that wants to rewrite or truncate it

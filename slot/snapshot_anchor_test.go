@@ -2,6 +2,7 @@ package slot
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -76,5 +77,27 @@ func TestI9Anchor(t *testing.T) {
 		if err != nil || got != tt.want {
 			t.Errorf("%s: got %+v, %v; want %+v", tt.name, got, err, tt.want)
 		}
+	}
+}
+
+// TestSnapshotLooksUpKeysOnce repeats a lookup with a canceled context, with which a query would fail.
+func TestSnapshotLooksUpKeysOnce(t *testing.T) {
+	t.Parallel()
+	conn := connect(t, testkit.Postgres(t, 0).NewDB(t))
+	exec(t, conn, "create table out (id bigserial)")
+	def, err := FindTable(t.Context(), conn, Table{Schema: "public", Name: "out"})
+	must.OK(t, err)
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, open := range []func(context.Context, SnapshotOptions) (*Snapshot, error){OpenSnapshot, PreviewSnapshot} {
+		s, err := open(t.Context(), SnapshotOptions{Config: conn.Config(), Application: "walpost/test", Slot: "s", Existing: true, Tables: []*Definition{def}})
+		must.OK(t, err)
+		for i, ctx := range []context.Context{t.Context(), canceled} {
+			column, err := Growing(ctx, s.conn, def)
+			if err != nil || column != "id" {
+				t.Errorf("lookup %d: got %q, %v", i, column, err)
+			}
+		}
+		s.Close(t.Context())
 	}
 }

@@ -148,13 +148,28 @@ func (k keys) fallbackOrder() namedOrder {
 	return newOrder(k.tracked, append(by, stored.ByLocation)...)
 }
 
+// keysKey names the results of lookKeys on the connection of a Snapshot, whose view of the catalog does not change.
+const keysKey = "walpost.keys"
+
+// rememberKeys makes lookKeys query each table once on a connection.
+func rememberKeys(conn *pgx.Conn) { conn.PgConn().CustomData()[keysKey] = make(map[uint32]keys) }
+
+// lookKeys finds the columns that order and date a table's rows.
 func lookKeys(ctx context.Context, conn *pgx.Conn, def *Definition) (k keys, err error) {
+	remembered, _ := conn.PgConn().CustomData()[keysKey].(map[uint32]keys)
+	k, isKnown := remembered[def.OID]
+	if isKnown {
+		return k, nil
+	}
 	err = conn.QueryRow(ctx, orderSQL, int64(def.OID)).Scan(&k.growing, &k.started, &k.written, &k.rowTime, &k.tracked)
 	if err == nil && k.tracked {
 		k.tracked, err = pg.Answers(ctx, conn, "select pg_xact_commit_timestamp('2'::xid)") // the id of frozen rows
 	}
 	if err != nil {
 		return k, describe("look up the order of "+def.String(), err)
+	}
+	if remembered != nil {
+		remembered[def.OID] = k
 	}
 	return k, nil
 }

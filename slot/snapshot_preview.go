@@ -20,5 +20,6 @@ func PreviewSnapshot(ctx context.Context, opt SnapshotOptions) (_ *Snapshot, err
 		s.Close(context.WithoutCancel(ctx))
 		return nil, describe("read the tables", err)
 	}
+	rememberKeys(s.conn)
 	return s, nil
 }
