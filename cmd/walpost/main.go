@@ -5,7 +5,7 @@
 package main
 
 // "go generate ./cmd/walpost" rewrites docs/reference and the golden files of the help.
-//go:generate go test . ../../checkpoint ../../internal/config ../../internal/observe/metrics ../../internal/debezium/connectorconfig -run ReferencePage|ReferenceGolden|HelpTexts -update
+//go:generate go test . ../../checkpoint ../../internal/config ../../internal/observe/metrics -run ReferencePage|ReferenceGolden|HelpTexts -update
 
 import (
 	"context"
