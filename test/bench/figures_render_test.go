@@ -39,7 +39,6 @@ func renderFigures(source, resultFile string) (string, error) {
 		},
 		"missed":          func(kind string) string { return listMissed(report, kind == "goal") },
 		"debeziums":       func() []figureRow { return debeziums },
-		"lead":            func(own figureRow) (string, error) { return own.lead(debeziums) },
 		"debeziumVersion": func() string { return strings.TrimSuffix(report.Machine.Debezium, ".Final") },
 		"product":         func(server string) string { return strings.Split(server, " from ")[0] },
 		"file":            func() string { return filepath.Base(resultFile) },
@@ -144,16 +143,4 @@ func (r figureRow) Mapped() string {
 // Heap returns the heap of a Debezium.
 func (r figureRow) Heap() string {
 	return map[string]string{byTuned: "2 GB", bySmallHeap: "256 MB"}[r.Consumer]
-}
-
-// lead divides the row's rate by that of the fastest other row, each once started.
-func (r figureRow) lead(others []figureRow) (string, error) {
-	var fastest float64
-	for _, other := range others {
-		fastest = max(fastest, other.Values[colRate.key].Median)
-	}
-	if fastest == 0 {
-		return "", fmt.Errorf("the result has no rate to compare %s with", r.Consumer)
-	}
-	return number(r.Values[colRate.key].Median/fastest, 1), nil
 }
