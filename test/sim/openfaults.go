@@ -10,8 +10,10 @@ import (
 	"github.com/walpost/walpost/sink"
 )
 
-// An openFault is a known limit of the product, listed in docs/reference/limits.md. The steps steer clear of it, unless
-// -sim.faults names it; the judge knows nothing of it. TestOpenFaults shows each. Whoever fixes one deletes it, and the code that avoids it.
+// An openFault is a known limit of the product. docs/reference/limits.md describes each one that can reorder events or
+// undo an operator's decision, and sums up under "Duplicates" those that only duplicate events.
+// The steps steer clear of it, unless -sim.faults names it; the judge knows nothing of it. TestOpenFaults shows each.
+// Whoever fixes one deletes it, and the code that avoids it.
 type openFault string
 
 const (
