@@ -54,7 +54,7 @@ func readAltered(ctx context.Context, conn *pgx.Conn, tables tableSet) (unchange
 	var b pg.Batch
 	addAlteredQuery(&b, tables, &unchanged)
 	if err := b.Run(ctx, conn); err != nil {
-		return false, describe("look up when the outbox tables were altered", err)
+		return false, Describe("look up when the outbox tables were altered", err)
 	}
 	return unchanged, nil
 }
@@ -94,10 +94,10 @@ func PolledTable(ctx context.Context, conn *pgx.Conn, def *Definition, tx int16)
 	return t, err
 }
 
-// Replaced gives the tables of a Mark that had another name for a while since, whatever the publication names.
+// ReplacedSince gives the tables of a Mark that had another name for a while since, whatever the publication names.
 // What was written to a table that had their name then is not among their rows.
-func (s *Snapshot) Replaced(ctx context.Context, mark string, tables []*Definition) (replaced []Table, err error) {
-	before := marked(mark)
+func ReplacedSince(ctx context.Context, conn *pgx.Conn, mark string, tables []*Definition) (replaced []Table, err error) {
+	before := Marked(mark)
 	if before == nil {
 		return nil, nil
 	}
@@ -109,7 +109,7 @@ func (s *Snapshot) Replaced(ctx context.Context, mark string, tables []*Definiti
 		replaced = Replaced(gone)
 	}
 	byOID := read.ByOID()
-	if _, err := readAltered(ctx, s.conn, byOID); err != nil {
+	if _, err := readAltered(ctx, conn, byOID); err != nil {
 		return nil, err
 	}
 	for _, was := range before.Tables {

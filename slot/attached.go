@@ -31,7 +31,7 @@ type Attachments struct {
 	Pending []Partition `json:"-"`
 	// Filled are the partitions of a polled table in which this check has found rows from before the attachment.
 	Filled []Partition `json:"-"`
-	// Omitted are the partitions whose new rows the server may leave out of the stream; see Info.OmitsAttached.
+	// Omitted are the partitions whose new rows the server may leave out of the stream; see OmitsAttached.
 	Omitted []Partition `json:"-"`
 	// NeedsSession reports that the stream must restart after the attachments, which ends such an omission.
 	NeedsSession bool `json:"-"`
@@ -51,9 +51,9 @@ type Partition struct {
 // mostDetached bounds Attachments.Detached. A partition that returns after it was forgotten is compared as a whole.
 const mostDetached = 100
 
-// OmitsAttached reports whether the server is PostgreSQL 14. A session of it that has decoded a row of a table leaves out
-// all later ones, even after that table was attached to a published one.
-func (i *Info) OmitsAttached() bool { return i != nil && i.ServerVersion/10000 == 14 }
+// OmitsAttached reports whether a server_version_num is PostgreSQL 14's. A session of it that has decoded a row of a table
+// leaves out all later ones, even after that table was attached to a published one.
+func OmitsAttached(version int) bool { return version/10000 == 14 }
 
 // notDetachingSQL is a condition on the link i. Polling runs on PostgreSQL 13, which lacks the column.
 const notDetachingSQL = `to_jsonb(i) ->> 'inhdetachpending' is distinct from 'true'`
@@ -103,16 +103,16 @@ type attachment struct {
 }
 
 // previous returns the result with which a check compares the attachments, or nil.
-func (c coverage) previous() *Published {
-	if c.noHistory {
+func (c Coverage) previous() *Published {
+	if c.NoHistory {
 		return nil
 	}
-	return cmp.Or(c.before, c.stored)
+	return cmp.Or(c.Before, c.Stored)
 }
 
 // previousTables returns the tables of the previous check. They include the partitioned ones that were published earlier
 // and waited then, because a table's own gap does not cover the older rows of its partitions.
-func (c coverage) previousTables() tableSet {
+func (c Coverage) previousTables() tableSet {
 	previous := c.previous()
 	if previous == nil {
 		return nil
@@ -129,8 +129,8 @@ func (c coverage) previousTables() tableSet {
 }
 
 // waitingTables returns the selection's waiting tables, each with the attachments that it had when it was last published.
-func (c coverage) waitingTables() []WaitingTable {
-	list := slices.Clone(c.selection.Waiting)
+func (c Coverage) waitingTables() []WaitingTable {
+	list := slices.Clone(c.Selection.Waiting)
 	if len(list) == 0 {
 		return list
 	}
@@ -144,18 +144,18 @@ func (c coverage) waitingTables() []WaitingTable {
 }
 
 // previousXID returns the oldest running transaction of the previous check, or "".
-func (c coverage) previousXID() string {
+func (c Coverage) previousXID() string {
 	if previous := c.previous(); previous != nil && previous.Looked != nil {
 		return previous.Looked.OldestXID
 	}
-	if c.beforeAt != nil {
-		return c.beforeAt.OldestXID
+	if c.BeforeAt != nil {
+		return c.BeforeAt.OldestXID
 	}
 	return ""
 }
 
 // addAttachedQuery adds attachedSQL to a batch, if a table is partitioned.
-func (c coverage) addAttachedQuery(b *pg.Batch, tables tableSet, list *[]attachment) {
+func (c Coverage) addAttachedQuery(b *pg.Batch, tables tableSet, list *[]attachment) {
 	roots := slices.DeleteFunc(tables.oids(), func(oid uint32) bool { return !tables[oid].Partitioned })
 	if len(roots) == 0 {
 		return
@@ -183,7 +183,7 @@ func (a attachment) isNew(t, was *PublishedTable, first bool) bool {
 }
 
 // checkAttached sets Attached in the partitioned tables. trusted is the result of trustsCommands.
-func (c coverage) checkAttached(ctx context.Context, conn *pgx.Conn, tables tableSet, list []attachment, trusted bool) error {
+func (c Coverage) checkAttached(ctx context.Context, conn *pgx.Conn, tables tableSet, list []attachment, trusted bool) error {
 	for _, t := range tables {
 		if t.Partitioned {
 			t.Attached = &Attachments{Made: t.Made, Links: make(map[uint32]int64), Complete: true, Since: make(map[uint32]string)}
@@ -212,7 +212,7 @@ func (c coverage) checkAttached(ctx context.Context, conn *pgx.Conn, tables tabl
 			polled = append(polled, a)
 		case isNew:
 			joined = append(joined, a)
-		case c.compared[a.OID] != a.Link:
+		case c.Compared[a.OID] != a.Link:
 			t.Attached.addPending(c.partition(a, t, was))
 		}
 	}
@@ -223,7 +223,7 @@ func (c coverage) checkAttached(ctx context.Context, conn *pgx.Conn, tables tabl
 }
 
 // checkJoined decides by their sizes which of the new attachments need a comparison, a backfill or a new session.
-func (c coverage) checkJoined(ctx context.Context, conn *pgx.Conn, tables, known tableSet, joined []attachment) error {
+func (c Coverage) checkJoined(ctx context.Context, conn *pgx.Conn, tables, known tableSet, joined []attachment) error {
 	version, err := serverVersion(ctx, conn)
 	if err != nil {
 		return err
@@ -232,7 +232,7 @@ func (c coverage) checkJoined(ctx context.Context, conn *pgx.Conn, tables, known
 	if err != nil {
 		return err
 	}
-	omits := (&Info{ServerVersion: version}).OmitsAttached()
+	omits := OmitsAttached(version)
 	for i, a := range joined {
 		t := tables[a.Root]
 		p := c.partition(a, t, known[a.Root])
@@ -248,7 +248,7 @@ func (c coverage) checkJoined(ctx context.Context, conn *pgx.Conn, tables, known
 }
 
 // partition describes an attachment to t, which the previous check lists as was, or not at all.
-func (c coverage) partition(a attachment, t, was *PublishedTable) Partition {
+func (c Coverage) partition(a attachment, t, was *PublishedTable) Partition {
 	p := Partition{Table: a.Table, OID: a.OID, Root: a.Root, Link: a.Link}
 	if was != nil && was.Attached != nil && was.Attached.Made == t.Made {
 		p.Since = was.Attached.accountedBefore(a.OID, c.previousXID())

@@ -22,7 +22,7 @@ const (
 
 // CheckPolledAttachments returns a copy of p, which describes a polled table with partitions, with its current attachments.
 func (p *Published) CheckPolledAttachments(ctx context.Context, conn *pgx.Conn) (*Published, error) {
-	c, table, now := coverage{before: p}, p.Tables[0], *p
+	c, table, now := Coverage{Before: p}, p.Tables[0], *p
 	table.Partitioned = true
 	tables := tableSet{table.OID: &table}
 	var b pg.Batch
@@ -34,7 +34,7 @@ func (p *Published) CheckPolledAttachments(ctx context.Context, conn *pgx.Conn) 
 		err = c.checkAttached(ctx, conn, tables, list, c.trustsCommands(&now))
 	}
 	if err != nil {
-		return nil, describe("check the attached partitions of the outbox", err)
+		return nil, Describe("check the attached partitions of the outbox", err)
 	}
 	now.Tables = slices.Clone(p.Tables)
 	now.Tables[0].Attached = table.Attached
@@ -43,7 +43,7 @@ func (p *Published) CheckPolledAttachments(ctx context.Context, conn *pgx.Conn) 
 
 // checkPolled finds the partitions with rows that the cursor may have passed. It does not wait for a lock, and leaves
 // those unchecked that it cannot read yet.
-func (c coverage) checkPolled(ctx context.Context, conn *pgx.Conn, tables tableSet, list []attachment) error {
+func (c Coverage) checkPolled(ctx context.Context, conn *pgx.Conn, tables tableSet, list []attachment) error {
 	if len(list) == 0 {
 		return nil
 	}
@@ -86,13 +86,13 @@ func (a attachment) findPassedRows(ctx context.Context, conn *pgx.Conn, t *Publi
 	if a.Created {
 		pages = min(pages, createdPages)
 	}
-	if err = pg.MayRead(ctx, conn, t.quoted()); err == nil {
+	if err = pg.MayRead(ctx, conn, t.Quoted()); err == nil {
 		err = briefly(ctx, conn, func() error {
 			inPartition, err := InPartitions(ctx, conn, a.OID)
 			if err != nil {
 				return err
 			}
-			sql := fmt.Sprintf(passedRowsSQL, t.quoted(), inPartition, pg.RowAge("tx::xid"), pg.RowAge(pg.QuoteLiteral(a.XID)+"::xid"))
+			sql := fmt.Sprintf(passedRowsSQL, t.Quoted(), inPartition, pg.RowAge("tx::xid"), pg.RowAge(pg.QuoteLiteral(a.XID)+"::xid"))
 			return conn.QueryRow(ctx, sql, pgx.QueryExecModeExec, pages).Scan(&filled)
 		})
 	}
@@ -107,7 +107,7 @@ func (a attachment) findPassedRows(ctx context.Context, conn *pgx.Conn, t *Publi
 
 // CheckPolledSince refuses the polled table of a Mark if it may have rows that neither its relay reads nor a recorded gap covers.
 func CheckPolledSince(ctx context.Context, conn *pgx.Conn, mark string) error {
-	before := marked(mark)
+	before := Marked(mark)
 	if before == nil || len(before.Tables) != 1 || before.Tables[0].Attached == nil {
 		return nil
 	}
@@ -128,7 +128,7 @@ func CheckPolledSince(ctx context.Context, conn *pgx.Conn, mark string) error {
 
 // KeepAttachments copies the attachments of p's polled table from a Mark, as the basis of the next check.
 func (p *Published) KeepAttachments(mark string) {
-	if before := marked(mark); before != nil && len(before.Tables) == 1 && before.Tables[0].OID == p.Tables[0].OID {
+	if before := Marked(mark); before != nil && len(before.Tables) == 1 && before.Tables[0].OID == p.Tables[0].OID {
 		p.Tables[0].Attached = before.Tables[0].Attached
 		p.ServerRun = before.ServerRun
 	}

@@ -21,7 +21,7 @@ func InPartitions(ctx context.Context, conn *pgx.Conn, oids ...uint32) (string, 
 	}
 	array := "{" + strings.Join(numbers, ",") + "}"
 	var bounds string
-	err := conn.QueryRow(ctx, boundsSQL, array).Scan(&bounds)
+	err := conn.QueryRow(ctx, BoundsSQL, array).Scan(&bounds)
 	return "tableoid = any ('" + array + "'::oid[])" + bounds, err
 }
 
@@ -79,3 +79,7 @@ func briefly(ctx context.Context, conn *pgx.Conn, read func() error) error {
 func gaveUp(err error) bool {
 	return pg.IsLocked(err) || pg.SQLState(err) == pgerrcode.QueryCanceled
 }
+
+// BoundsSQL returns a condition that every row of the partitions $1 meets. Without it, the server looks for each ctid in
+// every partition.
+var BoundsSQL = `select ' and (' || string_agg(` + pg.PartitionBounds("p.oid") + `, ' or ') || ')' from unnest($1::text::oid[]) p (oid)`

@@ -60,9 +60,9 @@ func wantPending(t *testing.T, p *Published, since string) Partition {
 // checkCompared is the check after the pending comparisons of p have ended.
 func checkCompared(t *testing.T, conn *pgx.Conn, p *Published) *Published {
 	t.Helper()
-	c := coverage{publication: "pub", named: []Table{{"public", "box"}}, before: p, beforeAt: &Info{OldestXID: "5"}, compared: make(map[uint32]int64)}
+	c := Coverage{Publication: "pub", Named: []Table{{"public", "box"}}, Before: p, BeforeAt: &Looked{OldestXID: "5"}, Compared: make(map[uint32]int64)}
 	for _, partition := range p.PendingPartitions() {
-		c.compared[partition.OID] = partition.Link
+		c.Compared[partition.OID] = partition.Link
 	}
 	now, err := c.check(t.Context(), conn)
 	must.OK(t, err)
@@ -129,7 +129,7 @@ func TestI9ReattachedPartition(t *testing.T) {
 	conn, _, mark := partitionedBox(t, 0)
 	checkAfter := func(p *Published, xid string, sql ...string) *Published {
 		exec(t, conn, sql...)
-		return checkBox(t, conn, p.MarkAt(&Info{OldestXID: xid}))
+		return checkBox(t, conn, p.MarkAt(&Looked{OldestXID: xid}))
 	}
 	exec(t, conn, createPart, fillPart, attachPart)
 	now := checkAfter(checkBox(t, conn, mark), "100", detachPart, attachPart)
@@ -172,9 +172,9 @@ func TestI9AttachedAcrossAnInterruption(t *testing.T) {
 			box := WaitingTable{Table: now.Tables[0].Table, OID: now.Tables[0].OID}
 			tenant := Table{"public", "tenant"}
 			checkAfterRestart := func(selection Matches) {
-				var look Info
+				var look Looked
 				must.OK(t, conn.QueryRow(t.Context(), "select pg_current_xact_id()::text").Scan(&look.OldestXID))
-				next := coverage{publication: "pub", selected: selection.Tables, selection: selection, stored: marked(now.MarkAt(&look))}
+				next := Coverage{Publication: "pub", selected: selection.Tables, Selection: selection, Stored: Marked(now.MarkAt(&look))}
 				var err error
 				now, err = next.check(t.Context(), conn)
 				must.OK(t, err)
@@ -198,7 +198,7 @@ func TestAttachedPartitionIsLocked(t *testing.T) {
 	conn, dsn, mark := partitionedBox(t, 0)
 	exec(t, conn, createPart, attachPart)
 	exec(t, connect(t, dsn), "begin", "lock table part")
-	now, err := coverage{publication: "pub", named: []Table{{"public", "box"}}, before: marked(mark)}.check(t.Context(), conn)
+	now, err := Coverage{Publication: "pub", Named: []Table{{"public", "box"}}, Before: Marked(mark)}.check(t.Context(), conn)
 	must.OK(t, err)
 	wantPending(t, now, "")
 }
@@ -228,17 +228,17 @@ func TestI9CommandNumbersAfterACrash(t *testing.T) {
 func TestAttachedSinceAnOlderMark(t *testing.T) {
 	t.Parallel()
 	conn, _, mark := partitionedBox(t, 0)
-	ofScript := new(Published{Publication: Publication{Name: "pub"}}).MarkAt(&Info{OldestXID: "3"})
+	ofScript := new(Published{Publication: Publication{Name: "pub"}}).MarkAt(&Looked{OldestXID: "3"})
 	exec(t, conn, "insert into box (day) values (0)")
 	markNow := func(attached *Attachments) string {
 		var next string
 		must.OK(t, conn.QueryRow(t.Context(), "select pg_current_xact_id()::text").Scan(&next))
-		older := marked(mark)
+		older := Marked(mark)
 		older.ServerRun = ""
 		older.Tables[0].Attached = attached
-		return older.MarkAt(&Info{OldestXID: next})
+		return older.MarkAt(&Looked{OldestXID: next})
 	}
-	before, incomplete := markNow(nil), markNow(&Attachments{Made: marked(mark).Tables[0].Attached.Made})
+	before, incomplete := markNow(nil), markNow(&Attachments{Made: Marked(mark).Tables[0].Attached.Made})
 	exec(t, conn, createPart, fillPart, attachPart)
 	for mark, want := range map[string]int{ofScript: 1, before: 1, incomplete: 1, markNow(nil): 0} {
 		if got := checkBox(t, conn, mark).PendingPartitions(); len(got) != want {
@@ -269,7 +269,7 @@ func TestInPartitionsLocksNoOther(t *testing.T) {
 func TestI9CheckPolledSince(t *testing.T) {
 	t.Parallel()
 	conn, _, mark := partitionedBox(t, 0)
-	polled := marked(mark)
+	polled := Marked(mark)
 	polled.Tables[0].Tx = 4
 	exec(t, conn, "alter table box add tx xid8 default pg_current_xact_id()", createPart+";"+attachPart, writeEvent)
 	must.OK(t, CheckPolledSince(t.Context(), conn, polled.Mark()))

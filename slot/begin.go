@@ -59,7 +59,7 @@ func FoundOn(ctx context.Context, conn *pgx.Conn, info *Info, timeline int32) Fo
 
 func started(ctx context.Context, conn *pgx.Conn, since time.Time) (is bool, err error) {
 	if err = pg.InquireRow(ctx, conn, `select coalesce(pg_postmaster_start_time() > $1, true)`, since).Scan(&is); err != nil {
-		return false, describe("read the server's start time", err)
+		return false, Describe("read the server's start time", err)
 	}
 	return is, nil
 }
@@ -98,7 +98,7 @@ func Used(ctx context.Context, conn *pgx.Conn, name string) (is bool, err error)
 		var version int
 		complete, err := pg.Inquire(ctx, conn, usedSQL, func(sql string) error { return conn.QueryRow(ctx, sql, name).Scan(&is, &version) })
 		if err != nil {
-			return false, describe("read the slot's statistics", err)
+			return false, Describe("read the slot's statistics", err)
 		}
 		if !complete {
 			return true, nil
@@ -124,7 +124,7 @@ func unused(ctx context.Context, conn *pgx.Conn, info *Info, since time.Time) (i
 		}
 	}
 	if err = pg.InquireRow(ctx, conn, unusedSQL, info.Name, since).Scan(&is); err != nil {
-		return false, describe("read the slot's statistics", err)
+		return false, Describe("read the slot's statistics", err)
 	}
 	return is, nil
 }

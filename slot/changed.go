@@ -12,7 +12,8 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 )
 
-var changedHint = problem.Do("rows inserted in between may be missing from the stream: run %q unless the relay backfills them automatically",
+// ChangedHint is the hint of an error about a publication that has changed.
+var ChangedHint = problem.Do("rows inserted in between may be missing from the stream: run %q unless the relay backfills them automatically",
 	walpost.Recover)
 
 // Changed says what became different since p in a way that lost rows or may
@@ -71,7 +72,7 @@ func (t PublishedTable) schemaSwapped(now PublishedTable) bool {
 // difference is the first one that Changed tells of.
 func (p *Published) difference(now *Published) *Error {
 	changed := func(kind error, format string, args ...any) *Error {
-		return &Error{Kind: kind, Text: fmt.Sprintf(format, args...), Fix: changedHint}
+		return &Error{Kind: kind, Text: fmt.Sprintf(format, args...), Fix: ChangedHint}
 	}
 	switch {
 	case now.Name != p.Name && now.OID == p.OID:
@@ -153,10 +154,10 @@ func Replaced(err error) []Table {
 func (p *Published) Mark() string { return p.MarkAt(nil) }
 
 // MarkAt also keeps the last look at which it was so; nil: not known.
-func (p *Published) MarkAt(good *Info) string {
+func (p *Published) MarkAt(good *Looked) string {
 	marked := *p
 	if good != nil {
-		marked.Looked = &Looked{good.CurrentLSN, good.OldestXID, good.NextXID}
+		marked.Looked = good
 	}
 	text, err := json.Marshal(marked)
 	if err != nil {
@@ -165,7 +166,8 @@ func (p *Published) MarkAt(good *Info) string {
 	return string(text)
 }
 
-func marked(mark string) *Published {
+// Marked decodes a Mark. It returns nil for an empty or invalid one.
+func Marked(mark string) *Published {
 	var before Published
 	if mark == "" || json.Unmarshal([]byte(mark), &before) != nil {
 		return nil
@@ -175,7 +177,7 @@ func marked(mark string) *Published {
 
 // LookedAt is the last look at which the publication was as in a Mark; nil: not known.
 func LookedAt(mark string) *Looked {
-	before := marked(mark)
+	before := Marked(mark)
 	if before == nil {
 		return nil
 	}
@@ -185,7 +187,7 @@ func LookedAt(mark string) *Looked {
 // CompleteBefore returns a transaction id such that the tables which are missing from a Mark, and which a Selector would
 // have found, were created by that transaction or a later one. It is empty if the Mark does not tell.
 func CompleteBefore(mark string) string {
-	before := marked(mark)
+	before := Marked(mark)
 	if before == nil || before.Looked == nil {
 		return ""
 	}
@@ -194,7 +196,7 @@ func CompleteBefore(mark string) string {
 
 // MarkedOwnNames is OwnNames of a Mark.
 func MarkedOwnNames(mark string) bool {
-	before := marked(mark)
+	before := Marked(mark)
 	return before != nil && before.OwnNames()
 }
 
@@ -202,7 +204,7 @@ func MarkedOwnNames(mark string) bool {
 // published: from before they were in the publication, or from when a relay passed them over. noted says of a
 // table that this relay did not, or that it has noted a gap.
 func (p *Published) AddedSince(mark string, noted func(PublishedTable) bool) (added []PublishedTable) {
-	before := marked(mark)
+	before := Marked(mark)
 	if before == nil {
 		return nil
 	}

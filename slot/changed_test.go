@@ -51,10 +51,10 @@ func TestI9ReplacedBehindAnotherChange(t *testing.T) {
 // configuration has passed those rows over. Without a relay they all wait.
 func TestI9AddedWhileARelayRan(t *testing.T) {
 	t.Parallel()
-	looked := &Info{NextXID: "4294967301"} // 5, when ids have begun again
+	looked := &Looked{NextXID: "4294967301"} // 5, when ids have begun again
 	before := &Published{Publication: Publication{Name: "p"}, Tables: []PublishedTable{{Table: Table{"public", "a"}, OID: 11}}}
 	for name, tc := range map[string]struct {
-		good  *Info
+		good  *Looked
 		made  uint32
 		noted bool
 		gap   bool
@@ -63,7 +63,7 @@ func TestI9AddedWhileARelayRan(t *testing.T) {
 		"made before ids began again":          {looked, 1<<32 - 9, false, true},
 		"its rows were not passed over":        {looked, 4, true, false},
 		"made since":                           {looked, 5, false, false},
-		"the mark has no transaction id":       {&Info{}, 4, false, false},
+		"the mark has no transaction id":       {&Looked{}, 4, false, false},
 		"no relay has looked since it was set": {nil, 4, false, false},
 	} {
 		now := &Published{Publication: before.Publication, Tables: []PublishedTable{{Table: Table{"public", "b"}, OID: 12, Always: true, Made: tc.made}}}

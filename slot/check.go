@@ -3,6 +3,7 @@ package slot
 import (
 	"fmt"
 	"regexp"
+	"strconv"
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
@@ -17,7 +18,7 @@ func CheckName(name string) error {
 	}
 	return &Error{
 		Kind:     ErrUnfit,
-		Text:     quote(name) + " is not a valid slot name",
+		Text:     strconv.Quote(name) + " is not a valid slot name",
 		HintText: "use at most 63 lowercase letters, digits and underscores",
 	}
 }
@@ -29,7 +30,7 @@ func CheckSlot(info *Info, database string) error {
 		return notFound(info.Name, nil)
 	}
 	unfit := func(text string, hint *problem.Remedy) error {
-		return &Error{Kind: ErrUnfit, Text: "slot " + quote(info.Name) + " " + text, Fix: hint}
+		return &Error{Kind: ErrUnfit, Text: "slot " + strconv.Quote(info.Name) + " " + text, Fix: hint}
 	}
 	const another = "choose another name with --slot; to remove an unused slot, see docs/operator-commands.md#drain-and-drop"
 	switch {

@@ -18,7 +18,7 @@ select n.nspname, c.relname
 // CheckChildren refuses an outbox table from which others inherit that are not configured.
 // What is written to them looks like rows of the outbox to a query, and not to the stream.
 func CheckChildren(ctx context.Context, conn *pgx.Conn, t Table, oid uint32, tables []Table) error {
-	children, err := queryAll[Table](ctx, conn, "check for tables that inherit from "+t.String(), childrenSQL, int64(oid))
+	children, err := QueryAll[Table](ctx, conn, "check for tables that inherit from "+t.String(), childrenSQL, int64(oid))
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func CheckChildren(ctx context.Context, conn *pgx.Conn, t Table, oid uint32, tab
 				Kind: ErrTable,
 				Text: fmt.Sprintf("table %s inherits from the outbox table %s: rows that are written to it are not published", child, t),
 				Fix: problem.Do("drop the trigger or rule that writes to it, and then: begin; insert into %s overriding system value select * from %s; "+
-					"drop table %s; commit", t.quoted(), child.quoted(), child.quoted()).
+					"drop table %s; commit", t.Quoted(), child.Quoted(), child.Quoted()).
 					Or("if you need partitions, make the outbox a partitioned table"),
 			}
 		}

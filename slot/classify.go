@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pgerrcode"
@@ -36,7 +37,7 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		// The slot came from a copy of the data directory that is older than the WAL.
 		return &Error{
 			Kind: ErrLost, SQLState: pe.Code, Err: pe,
-			Text: fmt.Sprintf("slot %s needs WAL that has been removed: %s", quote(slot), pe.Message),
+			Text: fmt.Sprintf("slot %s needs WAL that has been removed: %s", strconv.Quote(slot), pe.Message),
 			Fix:  problem.Describe("%q recreates the slot and backfills the missing events from the table; preview it with --plan", walpost.Recover),
 		}
 	case pe.Code == pgerrcode.UndefinedObject:
@@ -163,7 +164,7 @@ func Stranger(info *Info) *Error {
 	}
 	return &Error{
 		Kind: ErrStranger, SQLState: pgerrcode.ObjectInUse,
-		Text: "walpost publishes nothing: another program is using slot " + quote(info.Name) + ". It is active" + holder(info),
+		Text: "walpost publishes nothing: another program is using slot " + strconv.Quote(info.Name) + ". It is active" + holder(info),
 		Fix: problem.Do("stop that program: walpost never receives the events that it confirms").
 			Warn("If it is Debezium, follow docs/from-debezium.md instead, because stopping a connector with slot.drop.on.stop=true drops the slot"),
 	}
@@ -179,7 +180,7 @@ func heldBy(info *Info) *Error {
 	}
 	if info.ConfirmedFlushLSN == nil { // PostgreSQL sets it when the slot is made
 		e := &Error{
-			Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "nothing is published yet: slot " + quote(info.Name) + " is being created" + holder(info),
+			Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "nothing is published yet: slot " + strconv.Quote(info.Name) + " is being created" + holder(info),
 			HintText: "PostgreSQL waits for open transactions before it creates a slot; the relay continues when they finish",
 		}
 		if p := cmp.Or(info.RestartPinner, info.Unaged); p != nil {
@@ -187,7 +188,7 @@ func heldBy(info *Info) *Error {
 		}
 		return e
 	}
-	return &Error{Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + quote(info.Name) + " is active" + holder(info), HintText: inUseHint}
+	return &Error{Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + strconv.Quote(info.Name) + " is active" + holder(info), HintText: inUseHint}
 }
 
 // holder names the session that has the slot.

@@ -26,17 +26,17 @@ func confirmed(ctx context.Context, conn *pgx.Conn, bound, name string, wait tim
 	const doing = "read the slot's confirmed position"
 	var end string
 	if err := conn.QueryRow(ctx, "select "+bound+"(pg_current_snapshot())::text").Scan(&xid); err != nil {
-		return "", describe(doing, err)
+		return "", Describe(doing, err)
 	}
 	// Read later: the commits of all transactions that had ended are before it.
 	if err := conn.QueryRow(ctx, "select "+writtenLSN).Scan(&end); err != nil {
-		return "", describe(doing, err)
+		return "", Describe(doing, err)
 	}
 	for deadline := time.Now().Add(wait); ; {
 		var reached bool
 		err := conn.QueryRow(ctx, "select coalesce((select confirmed_flush_lsn >= $2::pg_lsn from pg_replication_slots where slot_name = $1), false)", name, end).Scan(&reached)
 		if err != nil {
-			return "", describe(doing, err)
+			return "", Describe(doing, err)
 		}
 		if reached {
 			return xid, nil

@@ -13,24 +13,24 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// coverage checks that a publication publishes every inserted row of the outbox tables. The monitor does that every few
+// Coverage checks that a publication publishes every inserted row of the outbox tables. The monitor does that every few
 // seconds, and before the first row of each table, so the number of queries must not grow with the number of tables.
-type coverage struct {
-	publication string
-	named       []Table // by the configuration
+type Coverage struct {
+	Publication string
+	Named       []Table // by the configuration
 	selected    []Table // by a Selector, now or before; they may be dropped or renamed at any time
-	selection   Matches
+	Selection   Matches
 
-	connector bool                    // the named tables may be dropped, too
-	complete  bool                    // run CheckComplete
-	fits      func(*Definition) error // checks the columns; may be nil
+	Connector bool                    // the named tables may be dropped, too
+	Complete  bool                    // run CheckComplete
+	Fits      func(*Definition) error // checks the columns; may be nil
 
-	before    *Published // the previous result, or nil
-	beforeAt  *Info      // the look that gave before, or nil
-	stored    *Published // the Mark of an earlier process, or nil
-	noHistory bool       // the caller needs neither Always nor Unwritten
+	Before    *Published // the previous result, or nil
+	BeforeAt  *Looked    // the look that gave Before, or nil
+	Stored    *Published // the Mark of an earlier process, or nil
+	NoHistory bool       // the caller needs neither Always nor Unwritten
 
-	compared map[uint32]int64 // see Watcher.Compared
+	Compared map[uint32]int64 // see Watcher.Compared
 }
 
 // tableSet has published tables by OID.
@@ -55,9 +55,9 @@ func (p *Published) byName() map[Table]PublishedTable {
 	return byName
 }
 
-// selectAndCheck is check for the named tables and those that the selector finds. A migration can commit between the
-// selection and the check, so a refusal counts only if a second attempt confirms it.
-func (c *coverage) selectAndCheck(ctx context.Context, conn *pgx.Conn, selector Selector, active bool) (published *Published, err error) {
+// SelectAndCheck is check for the named tables and those that the selector finds. A migration can commit between the
+// Selection and the check, so a refusal counts only if a second attempt confirms it.
+func (c *Coverage) SelectAndCheck(ctx context.Context, conn *pgx.Conn, selector Selector, active bool) (published *Published, err error) {
 	for range 2 {
 		if err = c.selectTables(ctx, conn, selector, active); err != nil {
 			return nil, err
@@ -72,34 +72,34 @@ func (c *coverage) selectAndCheck(ctx context.Context, conn *pgx.Conn, selector 
 
 // selectTables runs the selector, if there is one. A table that was selected before stays so as long as it exists,
 // unless the selector reports it: leaving the publication unnoticed is a fault.
-func (c *coverage) selectTables(ctx context.Context, conn *pgx.Conn, selector Selector, active bool) (err error) {
+func (c *Coverage) selectTables(ctx context.Context, conn *pgx.Conn, selector Selector, active bool) (err error) {
 	if selector == nil {
 		return nil
 	}
-	if c.selection, err = selector(ctx, conn, active); err != nil {
+	if c.Selection, err = selector(ctx, conn, active); err != nil {
 		return err
 	}
 	var all []Table
-	if c.before != nil {
-		for _, t := range c.before.Tables {
+	if c.Before != nil {
+		for _, t := range c.Before.Tables {
 			all = append(all, t.Table)
 		}
 	}
 	seen := make(map[Table]bool)
-	for _, t := range c.named {
+	for _, t := range c.Named {
 		seen[t] = true
 	}
-	for _, t := range c.selection.Waiting {
+	for _, t := range c.Selection.Waiting {
 		seen[t.Table] = true
 	}
 	c.selected = nil
-	for _, t := range append(all, c.selection.Tables...) {
+	for _, t := range append(all, c.Selection.Tables...) {
 		if !seen[t] {
 			seen[t], c.selected = true, append(c.selected, t)
 		}
 	}
 	if len(seen) == 0 {
-		return c.selection.Err
+		return c.Selection.Err
 	}
 	return nil
 }
@@ -108,10 +108,10 @@ func (c *coverage) selectTables(ctx context.Context, conn *pgx.Conn, selector Se
 var errRenamed = errors.New("an outbox table was renamed during the check")
 
 // check returns an *Error for a definite answer. Other errors mean that there was none.
-func (c coverage) check(ctx context.Context, conn *pgx.Conn) (*Published, error) {
-	tables := slices.Concat(c.named, c.selected)
+func (c Coverage) check(ctx context.Context, conn *pgx.Conn) (*Published, error) {
+	tables := slices.Concat(c.Named, c.selected)
 	for {
-		p, found, err := findPublicationAndTables(ctx, conn, c.publication, tables)
+		p, found, err := findPublicationAndTables(ctx, conn, c.Publication, tables)
 		if err != nil {
 			return nil, err
 		}
@@ -123,7 +123,7 @@ func (c coverage) check(ctx context.Context, conn *pgx.Conn) (*Published, error)
 			return published, refused
 		}
 		// Another session may have dropped and recreated the publication between two of the queries.
-		switch now, err := FindPublication(ctx, conn, c.publication); {
+		switch now, err := FindPublication(ctx, conn, c.Publication); {
 		case err != nil:
 			return nil, err
 		case now != nil && now.OID == p.OID:
@@ -132,13 +132,13 @@ func (c coverage) check(ctx context.Context, conn *pgx.Conn) (*Published, error)
 	}
 }
 
-func (c coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publication, tables []Table, found foundTables) (*Published, error) {
+func (c Coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publication, tables []Table, found foundTables) (*Published, error) {
 	if p == nil {
 		hint := problem.Do("run %q to create or recreate the publication", walpost.Init)
 		if len(tables) > 0 {
 			hint = hint.Warn("rows written meanwhile are backfilled from the table, so grant the relay SELECT on it first")
 		}
-		return nil, &Error{Kind: ErrPublication, Text: "publication " + quote(c.publication) + " does not exist", Fix: hint}
+		return nil, &Error{Kind: ErrPublication, Text: "publication " + quote(c.Publication) + " does not exist", Fix: hint}
 	}
 	if !p.Insert {
 		fix := "alter publication " + pg.QuoteIdent(p.Name) + " set (publish = 'insert')"
@@ -148,14 +148,14 @@ func (c coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publicati
 			Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),
 		}
 	}
-	published := &Published{Publication: *p, Waiting: c.waitingTables(), Incomplete: c.selection.Err != nil}
+	published := &Published{Publication: *p, Waiting: c.waitingTables(), Incomplete: c.Selection.Err != nil}
 	defs, err := found.definitions(func(t Table) bool { return slices.Contains(c.selected, t) })
 	if err == nil {
 		published.Dropped, err = c.dropped(ctx, conn, tables, defs)
 	}
 	if err == nil && len(defs) > 0 {
 		err = c.checkTables(ctx, conn, published, defs)
-	} else if err == nil && c.complete {
+	} else if err == nil && c.Complete {
 		err = checkMessagesOnly(ctx, conn, published)
 	}
 	if err != nil {
@@ -166,7 +166,7 @@ func (c coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publicati
 
 // dropped returns the tables that do not exist, or an error if one of them is required. What was written to a
 // dropped table is in the stream, and so are the rows of a selected table that was renamed. One table must remain.
-func (c coverage) dropped(ctx context.Context, conn *pgx.Conn, tables []Table, defs []*Definition) (dropped []Table, err error) {
+func (c Coverage) dropped(ctx context.Context, conn *pgx.Conn, tables []Table, defs []*Definition) (dropped []Table, err error) {
 	exists := make(map[Table]bool, len(defs))
 	for _, def := range defs {
 		exists[def.Table] = true
@@ -175,7 +175,7 @@ func (c coverage) dropped(ctx context.Context, conn *pgx.Conn, tables []Table, d
 		if exists[t] {
 			continue
 		}
-		optional := i >= len(c.named) || c.connector && Moved(ctx, conn, t) == nil
+		optional := i >= len(c.Named) || c.Connector && Moved(ctx, conn, t) == nil
 		if !optional || len(defs) == 0 {
 			return nil, missingTable(ctx, conn, t)
 		}
@@ -185,7 +185,7 @@ func (c coverage) dropped(ctx context.Context, conn *pgx.Conn, tables []Table, d
 }
 
 // checkTables fills in published.Tables.
-func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Published, defs []*Definition) error {
+func (c Coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Published, defs []*Definition) error {
 	for _, def := range defs {
 		if err := def.Check(nil); err != nil {
 			return err
@@ -202,10 +202,10 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 	var attached []attachment
 	var installed extensions
 	entries, schemas, err := p.readEntries(ctx, conn, tables.oids(), func(b *pg.Batch) {
-		if c.fits != nil {
+		if c.Fits != nil {
 			pg.Collect(b, &columns, columnsSQL, tables.oids())
 		}
-		if c.complete {
+		if c.Complete {
 			b.Add(parentsSQL, []any{tables.oids()}, []any{&parents}, nil)
 		}
 		c.addAttachedQuery(b, tables, &attached)
@@ -216,7 +216,7 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 	if err != nil {
 		return err
 	}
-	if err := installed.check(ctx, conn, slices.Concat(c.named, c.selected)); err != nil {
+	if err := installed.check(ctx, conn, slices.Concat(c.Named, c.selected)); err != nil {
 		return err
 	}
 	membership := p.checkMembership(ctx, conn, tables, defs, entries, schemas)
@@ -235,12 +235,12 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 		return membership
 	}
 	trusted := c.trustsCommands(published)
-	if !c.noHistory {
-		if err := p.readHistory(ctx, conn, tables, c.before, c.stored, trusted); err != nil {
-			return describe("look up when the outbox tables were created", err)
+	if !c.NoHistory {
+		if err := p.readHistory(ctx, conn, tables, c.Before, c.Stored, trusted); err != nil {
+			return Describe("look up when the outbox tables were created", err)
 		}
 	}
-	if c.fits != nil {
+	if c.Fits != nil {
 		if err := setColumns(ctx, conn, defs, columns, p.Name); err != nil {
 			return err
 		}
@@ -248,22 +248,22 @@ func (c coverage) checkTables(ctx context.Context, conn *pgx.Conn, published *Pu
 			return err
 		}
 	}
-	if c.complete {
-		if err := checkComplete(ctx, conn, published, slices.Concat(c.named, c.selected), parents); err != nil {
+	if c.Complete {
+		if err := checkComplete(ctx, conn, published, slices.Concat(c.Named, c.selected), parents); err != nil {
 			return err
 		}
 	}
 	if err := c.checkAttached(ctx, conn, tables, attached, trusted); err != nil {
-		return describe("check the attached partitions of the outbox", err)
+		return Describe("check the attached partitions of the outbox", err)
 	}
 	return nil
 }
 
 // checkFits refuses a named table that does not fit the mapping. It refuses a selected one only if no table fits.
-func (c coverage) checkFits(defs []*Definition) error {
+func (c Coverage) checkFits(defs []*Definition) error {
 	var unfit []error
 	for _, def := range defs {
-		if err := def.Check(c.fits); err != nil && slices.Contains(c.named, def.Table) {
+		if err := def.Check(c.Fits); err != nil && slices.Contains(c.Named, def.Table) {
 			return err
 		} else if err != nil {
 			unfit = append(unfit, err)

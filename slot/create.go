@@ -31,7 +31,7 @@ func CheckServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
 	var b pg.Batch
 	check := AddServerCheck(&b, conn)
 	if err := b.Run(ctx, conn); err != nil {
-		return 0, describe("query the server", err)
+		return 0, Describe("query the server", err)
 	}
 	if check.Err != nil {
 		return 0, check.Err
@@ -51,7 +51,7 @@ func AddServerCheck(b *pg.Batch, conn *pgx.Conn) *ServerCheck {
 	var name, level string
 	var standby bool
 	b.Add(requirementsSQL, nil, []any{&check.version, &name, &level, &standby}, func() error {
-		conn.PgConn().CustomData()[versionKey] = check.version
+		conn.PgConn().CustomData()[VersionKey] = check.version
 		check.Err = judgeServer(check.version, name, level, standby)
 		return nil
 	})
@@ -75,7 +75,7 @@ func judgeServer(version int, name, level string, standby bool) error {
 	case level != "logical" && (level != "replica" || version < 190000): // from 19 on, a logical slot raises effective_wal_level
 		return &Error{
 			Kind: ErrServer,
-			Text: "wal_level is " + quote(level) + ", and logical replication needs \"logical\"",
+			Text: "wal_level is " + strconv.Quote(level) + ", and logical replication needs \"logical\"",
 			Fix: problem.SQL("alter system set wal_level = logical").Warn(", then restart the server").
 				Or("on a managed service, use the provider's parameter instead"),
 		}
@@ -90,7 +90,7 @@ func CheckCapacity(ctx context.Context, conn *pgx.Conn) error { return CheckFree
 func CheckFree(ctx context.Context, conn *pgx.Conn, slots int) error {
 	var used, limit int
 	if err := conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit); err != nil {
-		return describe("count slots", err)
+		return Describe("count slots", err)
 	}
 	if used+slots <= limit {
 		return nil
@@ -158,7 +158,7 @@ func Create(ctx context.Context, conn *pgx.Conn, opt CreateOptions) (pglogrepl.L
 		opt.Wait = DefaultWait
 	}
 	if _, err := conn.Exec(ctx, setTimeoutsSQL, strconv.FormatInt(opt.Wait.Milliseconds(), 10)); err != nil {
-		return 0, describe("create slot "+quote(opt.Name), err)
+		return 0, Describe("create slot "+strconv.Quote(opt.Name), err)
 	}
 	// Else the server goes on making the slot after a command was interrupted. Some systems do not have this setting.
 	if conn.PgConn().TxStatus() == 'I' {
@@ -168,14 +168,14 @@ func Create(ctx context.Context, conn *pgx.Conn, opt CreateOptions) (pglogrepl.L
 	stop := NameOpenTransaction(ctx, conn.Config(), "")
 	err = conn.QueryRow(ctx, CreateSQL(opt.Name, opt.Failover && !opt.Standby, version)).Scan(&lsn)
 	if stop(); err != nil {
-		if err = createFailed(ctx, conn, opt, err); opt.Patient {
-			err = passes(err)
+		if err = DescribeCreation(ctx, conn, opt, err); opt.Patient {
+			err = AsPassing(err)
 		}
 		return 0, err
 	}
 	at, err := pglogrepl.ParseLSN(lsn)
 	if err != nil {
-		return 0, describe("create slot "+quote(opt.Name), err)
+		return 0, Describe("create slot "+strconv.Quote(opt.Name), err)
 	}
 	return at, nil
 }
@@ -222,11 +222,12 @@ func waitedFor(ctx context.Context, conn *pgx.Conn) *Pinner {
 	return found.Unaged
 }
 
-func createFailed(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err error) error {
-	doing := "create slot " + quote(opt.Name)
+// DescribeCreation explains why the server has not created a slot.
+func DescribeCreation(ctx context.Context, conn *pgx.Conn, opt CreateOptions, err error) error {
+	doing := "create slot " + strconv.Quote(opt.Name)
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok || pg.IsPluginRefused(err) {
-		return describe(doing, err)
+		return Describe(doing, err)
 	}
 	e := &Error{Kind: ErrServer, Text: doing, SQLState: pe.Code, Err: err}
 	switch pe.Code {
@@ -347,4 +348,27 @@ func LogRunning(ctx context.Context, primary *pgx.Conn, done <-chan struct{}) {
 		case <-time.After(500 * time.Millisecond):
 		}
 	}
+}
+
+// AsPassing says of a wait for open transactions that was given up that it can be
+// begun again: they end some time.
+func AsPassing(err error) error {
+	if e, ok := errors.AsType[*Error](err); ok && (e.SQLState == pgerrcode.LockNotAvailable || e.SQLState == pgerrcode.QueryCanceled) {
+		e.Kind = ErrInUse
+	}
+	return err
+}
+
+// CheckSnapshotCapacity is CheckCapacity for a slot that is copied from a temporary one.
+func CheckSnapshotCapacity(ctx context.Context, conn *pgx.Conn) error {
+	var used, limit int
+	if err := conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit); err != nil {
+		return Describe("count slots", err)
+	}
+	if used+2 <= limit {
+		return nil
+	}
+	e := noFreeSlot(used, limit)
+	e.Text = fmt.Sprintf("a snapshot needs two free replication slots, one of them temporarily: %d of %d are used (max_replication_slots)", used, limit)
+	return e
 }

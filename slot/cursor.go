@@ -2,12 +2,10 @@ package slot
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -124,7 +122,7 @@ func (c *Cursor) declare(ctx context.Context, fullCheck bool) error {
 		}
 		// The user's SQL may refer to the table itself. And a stored Place needs ties to be broken as before, which depends on
 		// the order in which partitions are read.
-		if c.def.isExpression(c.sel.Order) || c.def.Partitioned && !c.order.unique {
+		if isExpression(c.def, c.sel.Order) || c.def.Partitioned && !c.order.unique {
 			rows.blocks = ""
 		}
 		_, err = tx.Exec(ctx, fmt.Sprintf("declare %s scroll cursor with hold for select %s from %s order by %s", cursorName, refColumns, rows, c.order.By))
@@ -154,16 +152,16 @@ func (c *Cursor) selected(ctx context.Context, sel Selection) (rows rowSet, err 
 			return rows, err
 		}
 		if rows.blocks != "" && c.def.Partitioned && c.time != "" && len(sel.Any) == 0 {
-			rows.blocks = c.def.from() // the time prunes partitions, whereas each range would be read in all of them
+			rows.blocks = fromClause(c.def) // the time prunes partitions, whereas each range would be read in all of them
 		}
 		c.located = rows
 	}
 	rows.blocks = c.located.blocks
-	rows.contiguous = len(sel.Any) == 0 && sel.TimeColumn == "" && len(c.def.uncopied) == 0
+	rows.contiguous = len(sel.Any) == 0 && sel.TimeColumn == "" && len(c.def.Uncopied) == 0
 	if sel.WrittenBefore != "" {
 		rows = rows.where("not (" + pg.WrittenAfter(sel.WrittenBefore) + ")")
 	}
-	return rows.where(c.def.uncopied...), nil
+	return rows.where(c.def.Uncopied...), nil
 }
 
 // Newer counts the rows that only sel.WrittenBefore leaves out, and that were written before the later point than.
@@ -184,30 +182,7 @@ func (c *Cursor) Newer(ctx context.Context, sel Selection, than string) (s Span,
 	return s, nil
 }
 
-// Takes says whether a column can have a value.
-func (d *Definition) Takes(column, value string) bool {
-	at := slices.IndexFunc(d.Columns, func(c Column) bool { return c.Name == column })
-	if at < 0 {
-		return true // the server says that there is none
-	}
-	bits := 64
-	switch d.Columns[at].Type {
-	case "uuid":
-		digits, err := hex.DecodeString(strings.NewReplacer("-", "", "{", "", "}", "").Replace(value))
-		return err == nil && len(digits) == 16
-	case "smallint":
-		bits = 16
-	case "integer":
-		bits = 32
-	case "bigint":
-	default:
-		return true
-	}
-	_, err := strconv.ParseInt(value, 10, bits)
-	return err == nil
-}
-
-func (d *Definition) names() string {
+func columnNames(d *Definition) string {
 	names := make([]string, len(d.Columns))
 	for i, column := range d.Columns {
 		names[i] = column.Name
@@ -228,14 +203,14 @@ func (c *Cursor) explain(err error) error {
 	case state == pgerrcode.InsufficientPrivilege:
 		return &Error{
 			Kind: ErrDenied, Text: doing, SQLState: state, Err: err,
-			HintText: "grant select on " + c.def.quoted() + " to " + pg.QuoteIdent(c.conn.Config().User) + "; under row-level security the role needs bypassrls",
+			HintText: "grant select on " + c.def.Quoted() + " to " + pg.QuoteIdent(c.conn.Config().User) + "; under row-level security the role needs bypassrls",
 		}
 	case state == pgerrcode.ConfigurationLimitExceeded: // temp_file_limit
 		return &Error{Kind: ErrServer, Text: doing, SQLState: state, Err: err, HintText: "select fewer rows at a time, or raise temp_file_limit"}
 	case strings.HasPrefix(state, "42"), strings.HasPrefix(state, "22"):
-		return &Error{Kind: ErrTable, Text: doing, SQLState: state, Err: err, HintText: "the table's columns are " + c.def.names()}
+		return &Error{Kind: ErrTable, Text: doing, SQLState: state, Err: err, HintText: "the table's columns are " + columnNames(c.def)}
 	}
-	return describe(doing, err)
+	return Describe(doing, err)
 }
 
 // Total is the number of rows.

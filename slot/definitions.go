@@ -15,14 +15,14 @@ func FindTables(ctx context.Context, conn *pgx.Conn, tables []Table) (map[Table]
 	if err != nil || len(defs) == 0 {
 		return nil, err
 	}
-	if err := checkSelected(ctx, conn, tables...); err != nil {
+	if err := CheckSelected(ctx, conn, tables...); err != nil {
 		return nil, err
 	}
 	for _, t := range tables {
 		if defs[t] == nil || pg.IsSelected(conn, t.Schema, t.Name) {
 			continue
 		}
-		if err := pg.MayRead(ctx, conn, t.quoted()); err != nil {
+		if err := pg.MayRead(ctx, conn, t.Quoted()); err != nil {
 			return nil, err
 		}
 	}
@@ -51,11 +51,11 @@ func describeTables(ctx context.Context, conn *pgx.Conn, tables []Table, publica
 	return byName, nil
 }
 
-// checkSelected returns an *Error for the first table that pg.CheckSelected refuses.
-func checkSelected(ctx context.Context, conn *pgx.Conn, tables ...Table) error {
+// CheckSelected returns an *Error for the first table that pg.CheckSelected refuses.
+func CheckSelected(ctx context.Context, conn *pgx.Conn, tables ...Table) error {
 	names := make([]string, len(tables))
 	for i, t := range tables {
-		names[i] = t.quoted()
+		names[i] = t.Quoted()
 	}
 	refused, err := pg.CheckSelected(ctx, conn, names, false)
 	for _, name := range names {
@@ -84,7 +84,7 @@ func findTables(ctx context.Context, conn *pgx.Conn, tables []Table) ([]*Definit
 	var found foundTables
 	found.addQuery(&b, tables)
 	if err := b.Run(ctx, conn); err != nil {
-		return nil, describe("look up table "+tables[0].String(), err)
+		return nil, Describe("look up table "+tables[0].String(), err)
 	}
 	return found.definitions(func(t Table) bool { return pg.IsSelected(conn, t.Schema, t.Name) })
 }
@@ -147,7 +147,7 @@ type columnRow struct {
 // readColumns fills in the columns of at least one table. A generated column counts as an ordinary one if the publication
 // includes it; an empty name means any publication.
 func readColumns(ctx context.Context, conn *pgx.Conn, defs []*Definition, publication string) error {
-	all, err := queryAll[columnRow](ctx, conn, "look up table "+defs[0].String(), columnsSQL, OIDsOf(defs))
+	all, err := QueryAll[columnRow](ctx, conn, "look up table "+defs[0].String(), columnsSQL, OIDsOf(defs))
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func setColumns(ctx context.Context, conn *pgx.Conn, defs []*Definition, all []c
 		var published []string
 		if slices.ContainsFunc(byTable[def.OID], func(c columnRow) bool { return c.Generated }) {
 			if published, err = publishedColumns(ctx, conn, def.OID, publication); err != nil {
-				return describe("look up table "+def.String(), err)
+				return Describe("look up table "+def.String(), err)
 			}
 		}
 		for _, c := range byTable[def.OID] {

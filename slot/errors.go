@@ -3,32 +3,21 @@ package slot
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"strings"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/pg"
 )
 
-// What callers branch on. Every *Error of this package wraps exactly one.
+// What callers branch on. Every *Error wraps exactly one of these, or of those in package slot.
 var (
-	ErrNotFound    = errors.New("slot not found")
-	ErrInUse       = errors.New("slot in use") // passing: another instance streams
-	ErrOnlyPrinted = fmt.Errorf("%w by a relay that only prints", ErrInUse)
-	ErrStranger    = fmt.Errorf("%w by another program", ErrInUse)
-	ErrOwnSender   = fmt.Errorf("%w by this relay's previous session", ErrInUse)
-	ErrLost        = errors.New("slot lost") // invalidated: WAL it needed is gone
-	ErrForeign     = errors.New("foreign history")
+	ErrInUse       = errors.New("slot in use")               // passing: another instance streams
 	ErrUnfit       = errors.New("unsuitable slot")           // two_phase, plugin, database, physical
 	ErrPublication = errors.New("unsuitable publication")    // missing, re-created, table not in it
 	ErrTable       = errors.New("unsuitable outbox table")   // missing, re-created, not readable as an outbox
 	ErrServer      = errors.New("unsuitable server setting") // wal_level, no free slot, standby
 	ErrDenied      = errors.New("not permitted")             // authentication or privileges
-	ErrProtocol    = errors.New("unexpected replication message")
-	ErrUnsendable  = errors.New("row that the server cannot send")
 )
 
 // Error says in one line what is wrong and in another what to do about it.
@@ -73,14 +62,3 @@ func (e *Error) Unwrap() []error {
 	}
 	return []error{e.Kind, e.Err}
 }
-
-// describeOnSlot is describe for a statement that needs the slot for itself.
-func describeOnSlot(name, doing string, err error) error {
-	if pg.SQLState(err) == pgerrcode.ObjectInUse {
-		return &Error{Kind: ErrInUse, Text: "slot " + quote(name) + " is in use", SQLState: pgerrcode.ObjectInUse, Err: err,
-			HintText: "stop the program that streams from it"}
-	}
-	return describe(doing, err)
-}
-
-const moreSlotsHint = "raise max_replication_slots and restart the server; to remove an unused slot instead, see docs/operator-commands.md#drain-and-drop"

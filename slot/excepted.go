@@ -20,7 +20,7 @@ select n.nspname, c.relname, c.oid
 
 // Excepted lists the tables that a publication of all tables leaves out. Their partitions are left out, too.
 func Excepted(ctx context.Context, conn *pgx.Conn, publication string) ([]Unpublished, error) {
-	return queryAll[Unpublished](ctx, conn, "look up publication "+quote(publication), exceptedSQL, publication)
+	return QueryAll[Unpublished](ctx, conn, "look up publication "+quote(publication), exceptedSQL, publication)
 }
 
 // excepts returns the error for an outbox table that the EXCEPT clause leaves out. entry is the OID
@@ -35,7 +35,7 @@ func (p *Publication) excepts(ctx context.Context, conn *pgx.Conn, def *Definiti
 	}
 	var others []string
 	for _, t := range slices.DeleteFunc(tables, func(t Unpublished) bool { return t.OID == entry }) {
-		others = append(others, "only "+t.quoted())
+		others = append(others, "only "+t.Quoted())
 	}
 	alter := "alter publication " + pg.QuoteIdent(p.Name) + " set "
 	fix := alter + "all tables"

@@ -38,7 +38,7 @@ func CheckExtensions(ctx context.Context, conn *pgx.Conn, tables []Table) error 
 	var installed extensions
 	installed.addQuery(&b)
 	if err := b.Run(ctx, conn); err != nil {
-		return describe("check for Citus and TimescaleDB", err)
+		return Describe("check for Citus and TimescaleDB", err)
 	}
 	return installed.check(ctx, conn, tables)
 }
@@ -58,7 +58,7 @@ func (e *extensions) check(ctx context.Context, conn *pgx.Conn, tables []Table) 
 		if err := conn.QueryRow(ctx, extension.sql, schemas, names).Scan(&t.Schema, &t.Name); err == nil {
 			return extension.refuse(t)
 		} else if !errors.Is(err, pgx.ErrNoRows) {
-			return describe("check for Citus tables and hypertables", err)
+			return Describe("check for Citus tables and hypertables", err)
 		}
 	}
 	return nil
@@ -68,7 +68,7 @@ func citusTable(t Table) error {
 	return &Error{
 		Kind:     ErrTable,
 		Text:     "table " + t.String() + " is a Citus distributed, reference or managed table: its rows are written to shards, so the table has no WAL on the coordinator and no event would be published",
-		HintText: "use an ordinary table on the coordinator as the outbox; Citus converts this one with: select undistribute_table(" + pg.QuoteLiteral(t.quoted()) + ")",
+		HintText: "use an ordinary table on the coordinator as the outbox; Citus converts this one with: select undistribute_table(" + pg.QuoteLiteral(t.Quoted()) + ")",
 	}
 }
 

@@ -98,7 +98,7 @@ func (m *Monitor) follow(ctx context.Context, conn *pgx.Conn, info *Info) error 
 	}
 	s := &Standstill{Since: since, Address: conn.PgConn().Conn().RemoteAddr().String(), At: info.CurrentLSN, Primary: primary}
 	if err := pg.InquireRow(ctx, conn, pausedSQL).Scan(&s.Paused); err != nil {
-		return describe("check WAL replay on the standby", err)
+		return Describe("check WAL replay on the standby", err)
 	}
 	info.Standstill = s
 	return nil

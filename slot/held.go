@@ -2,6 +2,7 @@ package slot
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -101,4 +103,43 @@ func (m *Monitor) inspectWithStandbys(ctx context.Context, conn *pgx.Conn) (*Inf
 		info.HeldBack.Fix = problem.If("the standby is running", "check its disk, network and log").Else("otherwise %s", info.HeldBack.Remedy())
 	}
 	return info, nil
+}
+
+// lackingSQL finds a standby of synchronized_standby_slots that lacks WAL below $2, first one that is away. As for the
+// stream, the setting counts only for a failover slot on a primary. Before 17 there is neither the setting nor that column.
+const lackingSQL = `
+select slot_name::text, active, coalesce(restart_lsn, '0/0')::text from pg_replication_slots
+ where slot_type = 'physical' and coalesce(restart_lsn, '0/0') < $2::text::pg_lsn and not pg_is_in_recovery()
+   and slot_name::text = any (regexp_split_to_array(lower(current_setting('synchronized_standby_slots', true)), '[\s,"]+'))
+   and exists (select from pg_replication_slots s where s.slot_name = $1 and to_jsonb(s) ->> 'failover' = 'true')
+ order by active, restart_lsn limit 1`
+
+// AwaitStandbys waits until the standbys of synchronized_standby_slots have the WAL below lsn. It returns a
+// pg.ErrNoStandby for one that is away or hangs.
+func AwaitStandbys(ctx context.Context, conn *pgx.Conn, slot string, lsn pglogrepl.LSN) error {
+	for was, moved := "", time.Now(); ; {
+		var name, at string
+		var connected bool
+		switch err := conn.QueryRow(ctx, lackingSQL, slot, lsn.String()).Scan(&name, &connected, &at); {
+		case errors.Is(err, pgx.ErrNoRows):
+			return nil
+		case err != nil:
+			return pg.Describe(err)
+		case connected && at != was: // one that only lags would never reach a newer snapshot either
+			was, moved = at, time.Now()
+		case !connected || time.Since(moved) > lagsAfter:
+			why := "no standby is connected to"
+			if connected {
+				why = "replication is stalled on"
+			}
+			return &pg.Error{
+				Err:  pg.ErrNoStandby,
+				Text: fmt.Sprintf("the relay withholds rows until every standby in synchronized_standby_slots has received them: %s slot %q", why, name),
+				Fix:  heldError("").Remedy(),
+			}
+		}
+		if err := retry.Wait(ctx, 50*time.Millisecond); err != nil {
+			return err
+		}
+	}
 }

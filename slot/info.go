@@ -78,6 +78,17 @@ type Info struct {
 	IdleTimeout string
 }
 
+// Looked returns the moment at which the slot was inspected, or nil for a nil Info.
+func (i *Info) Looked() *Looked {
+	if i == nil {
+		return nil
+	}
+	return &Looked{LSN: i.CurrentLSN, OldestXID: i.OldestXID, NextXID: i.NextXID}
+}
+
+// OmitsAttached reports whether the server may omit the rows of an attached partition. It is false for a nil Info.
+func (i *Info) OmitsAttached() bool { return i != nil && OmitsAttached(i.ServerVersion) }
+
 // IdleRisk says that the server gives the slot up when no relay reads it for some time; nil: it does not.
 func (i *Info) IdleRisk() *Error {
 	if i == nil || i.IdleTimeout == "" {

@@ -3,6 +3,7 @@ package slot
 import (
 	"context"
 	"errors"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -101,18 +102,18 @@ func inspectWith(ctx context.Context, conn *pgx.Conn, name string, addQueries fu
 	info.addTransactionQueries(&b, pinnerAge)
 	addQueries(&b)
 	if err := b.Inquire(ctx, conn); err != nil {
-		return nil, describe("query the server", err)
+		return nil, Describe("query the server", err)
 	}
-	conn.PgConn().CustomData()[versionKey] = info.ServerVersion
+	conn.PgConn().CustomData()[VersionKey] = info.ServerVersion
 	if !info.InRecovery && !info.Active && info.position() > info.CurrentLSN {
 		// CurrentLSN was read before the slot, which may have moved meanwhile.
 		if err := conn.QueryRow(ctx, `select $1::pg_lsn > pg_current_wal_insert_lsn()`, info.position().String()).Scan(&info.BeyondWAL); err != nil {
-			return nil, describe("check slot "+quote(name), err)
+			return nil, Describe("check slot "+strconv.Quote(name), err)
 		}
 	}
 	if info.ArchiverFailed != nil && *info.ArchiverFailed {
 		if err := pg.InquireRow(ctx, conn, unarchivedSQL, current).Scan(&info.UnarchivedBytes); err != nil && !errors.Is(err, pgx.ErrNoRows) {
-			return nil, describe("check WAL archiving", err)
+			return nil, Describe("check WAL archiving", err)
 		}
 	}
 	return info, nil
@@ -123,7 +124,7 @@ func (i *Info) FindOpenTransaction(ctx context.Context, conn *pgx.Conn) (err err
 	var b pg.Batch
 	i.addTransactionQueries(&b, pinnerAge)
 	if err = b.Inquire(ctx, conn); err != nil {
-		return describe("check open transactions", err)
+		return Describe("check open transactions", err)
 	}
 	return nil
 }

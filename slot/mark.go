@@ -13,7 +13,7 @@ type ParsedMark struct {
 }
 
 // ParseMark decodes a Mark, which may be empty.
-func ParseMark(mark string) ParsedMark { return ParsedMark{marked(mark)} }
+func ParseMark(mark string) ParsedMark { return ParsedMark{Marked(mark)} }
 
 // MarkedName is the name of the publication that a Mark is of.
 func MarkedName(mark string) string { return ParseMark(mark).name() }
@@ -44,7 +44,7 @@ func (p *Published) Unchanged(mark ParsedMark) error {
 
 // CheckUnchanged is CheckPublicationSince and Unchanged for tables that are not partitioned. It reads only the catalog.
 func CheckUnchanged(ctx context.Context, conn *pgx.Conn, mark ParsedMark, tables []Table) error {
-	now, err := coverage{publication: mark.name(), named: tables, stored: mark.before, noHistory: true}.check(ctx, conn)
+	now, err := Coverage{Publication: mark.name(), Named: tables, Stored: mark.before, NoHistory: true}.check(ctx, conn)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (p *Published) changedSince(mark ParsedMark) error {
 
 // HadPredecessor reports whether another table of the same name was in the publication at the time of a Mark.
 func (p *Publication) HadPredecessor(mark string, def *Definition) bool {
-	before := marked(mark)
+	before := Marked(mark)
 	return before != nil && before.OID == p.OID &&
 		slices.ContainsFunc(before.Tables, func(t PublishedTable) bool { return t.Table == def.Table && t.OID != def.OID })
 }

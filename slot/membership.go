@@ -52,7 +52,7 @@ type entry struct {
 func (p *Publication) readEntries(ctx context.Context, conn *pgx.Conn, oids []uint32, also func(*pg.Batch)) (entries map[uint32][]entry, schemas map[uint32]uint32, err error) {
 	version, err := serverVersion(ctx, conn)
 	if err != nil {
-		return nil, nil, describe("query the server", err)
+		return nil, nil, Describe("query the server", err)
 	}
 	filters := filters14
 	if version >= 150000 {
@@ -74,7 +74,7 @@ func (p *Publication) readEntries(ctx context.Context, conn *pgx.Conn, oids []ui
 		_, err = pgx.ForEachRow(rows, []any{&table, &schemaEntry}, func() error { schemas[table] = schemaEntry; return nil })
 	}
 	if err != nil {
-		return nil, nil, describe("look up publication "+quote(p.Name), err)
+		return nil, nil, Describe("look up publication "+quote(p.Name), err)
 	}
 	return entries, schemas, nil
 }
@@ -114,7 +114,7 @@ func (p *Publication) findUnnamed(ctx context.Context, conn *pgx.Conn, tables []
 	named := make(map[uint32]bool)
 	b.Add(namedSQL, []any{int64(p.OID)}, []any{&oid}, func() error { named[oid] = true; return nil })
 	if err := b.Run(ctx, conn); err != nil {
-		return nil, describe("look up publication "+quote(p.Name), err)
+		return nil, Describe("look up publication "+quote(p.Name), err)
 	}
 	defs, err := found.definitions(func(t Table) bool { return pg.IsSelected(conn, t.Schema, t.Name) })
 	return slices.DeleteFunc(defs, func(def *Definition) bool { return named[def.OID] }), err

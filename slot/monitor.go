@@ -266,20 +266,20 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 			return failed(err)
 		}
 	}
-	lengthened, err := m.closeOpenChange(ctx, conn, info, c.before, pubErr)
+	lengthened, err := m.closeOpenChange(ctx, conn, info, c.Before, pubErr)
 	if err != nil {
 		return failed(err)
 	}
 	if lengthened != nil {
 		m.opt.Watcher.Changed(*lengthened)
 	}
-	change, err := m.compare(ctx, conn, info, c.before, published, pubErr)
+	change, err := m.compare(ctx, conn, info, c.Before, published, pubErr)
 	if err != nil {
 		return failed(err)
 	}
 	m.mu.Lock()
 	m.latest = Observation{At: m.now(), Took: m.now().Sub(started), Info: info, Published: published, PublicationErr: pubErr, ChangesKnownTo: m.latest.ChangesKnownTo}
-	m.latest.SelectionErr = c.selection.Err
+	m.latest.SelectionErr = c.Selection.Err
 	// The server cuts a long application_name off.
 	ours := info.HolderApplication != "" && strings.HasPrefix(m.opt.Application, info.HolderApplication)
 	ending := info.HolderEnding && ours && m.opt.Watcher.Shutdown != nil
@@ -306,7 +306,7 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 		m.opt.Watcher.Shutdown()
 	}
 	m.mu.Lock()
-	if m.expected == c.before || m.expected == published { // else Expect was called meanwhile, and has asked for another look
+	if m.expected == c.Before || m.expected == published { // else Expect was called meanwhile, and has asked for another look
 		m.latest.ChangesKnownTo = info.CurrentLSN
 	}
 	m.mu.Unlock()
@@ -314,18 +314,18 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 }
 
 // checkCoverage checks the tables that are configured, selected or expected.
-func (m *Monitor) checkCoverage(ctx context.Context, conn *pgx.Conn, info *Info) (coverage, *Published, error) {
-	c := coverage{publication: m.opt.Publication, named: m.opt.Tables, connector: m.opt.Connector, complete: !m.opt.Connector}
+func (m *Monitor) checkCoverage(ctx context.Context, conn *pgx.Conn, info *Info) (Coverage, *Published, error) {
+	c := Coverage{Publication: m.opt.Publication, Named: m.opt.Tables, Connector: m.opt.Connector, Complete: !m.opt.Connector}
 	m.mu.Lock()
-	c.before = m.expected
-	c.beforeAt = m.lastGood
+	c.Before = m.expected
+	c.BeforeAt = m.lastGood.Looked()
 	m.mu.Unlock()
 	if m.opt.Watcher.Compared != nil {
-		c.compared = m.opt.Watcher.Compared()
+		c.Compared = m.opt.Watcher.Compared()
 	}
-	streams := c.before != nil && !c.before.elsewhere(info)
-	c.noHistory = !streams
-	published, err := c.selectAndCheck(ctx, conn, m.opt.Select, streams)
+	streams := c.Before != nil && !c.Before.IsElsewhere(info.SystemID)
+	c.NoHistory = !streams
+	published, err := c.SelectAndCheck(ctx, conn, m.opt.Select, streams)
 	return c, published, err
 }
 
@@ -335,14 +335,14 @@ func (m *Monitor) mustTell(info *Info) bool {
 	if m.opt.Watcher.Broken == nil || m.brokenReported {
 		return false
 	}
-	return m.expected != nil && !m.expected.elsewhere(info) && len(m.serverMoved) == 0 // of the same server
+	return m.expected != nil && !m.expected.IsElsewhere(info.SystemID) && len(m.serverMoved) == 0 // of the same server
 }
 
 // compares reports whether a look that began with expected can be compared with it.
 func (m *Monitor) compares(info *Info, expected *Published, pubErr error) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return expected != nil && expected == m.expected && pubErr == nil && m.opt.Watcher.Changed != nil && !expected.elsewhere(info)
+	return expected != nil && expected == m.expected && pubErr == nil && m.opt.Watcher.Changed != nil && !expected.IsElsewhere(info.SystemID)
 }
 
 // compare says whether the publication was something else since the last look.
@@ -362,13 +362,13 @@ func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, expec
 			replaced = append(replaced, was.Table)
 			changed = &Error{
 				Kind: ErrTable, Text: fmt.Sprintf("table %s was removed from publication %q, and then dropped or renamed", was.Table, published.Name),
-				Fix: changedHint, Err: &ReplacedError{replaced},
+				Fix: ChangedHint, Err: &ReplacedError{replaced},
 			}
 		}
 	}
 	m.unpublished = nil
 	if changed == nil && told {
-		changed = &Error{Kind: ErrPublication, Text: "publication " + quote(m.opt.Publication) + " did not publish the outbox tables for a while", Fix: changedHint}
+		changed = &Error{Kind: ErrPublication, Text: "publication " + strconv.Quote(m.opt.Publication) + " did not publish the outbox tables for a while", Fix: ChangedHint}
 	}
 	var change *PublicationChange
 	if changed != nil || published.Mark() != expected.Mark() {
@@ -410,7 +410,7 @@ func (m *Monitor) findUnpublished(ctx context.Context, conn *pgx.Conn) error {
 	tables := expected.OIDs()
 	var now []uint32
 	if err := conn.QueryRow(ctx, fmt.Sprintf(unpublishedSQL, pg.PublishedTables(conn)), tables, m.opt.Publication).Scan(&now); err != nil {
-		return describe("check for tables that are not published", err)
+		return Describe("check for tables that are not published", err)
 	}
 	m.unpublished = append(m.unpublished, now...)
 	slices.Sort(m.unpublished)
@@ -430,7 +430,7 @@ func now(ctx context.Context, conn *pgx.Conn) (end pglogrepl.LSN, next uint64, e
 		end, err = pglogrepl.ParseLSN(text)
 	}
 	if err != nil {
-		return 0, 0, describe("read the end of the WAL", err)
+		return 0, 0, Describe("read the end of the WAL", err)
 	}
 	return end, next, nil
 }
@@ -503,7 +503,7 @@ func (m *Monitor) wait(ctx context.Context, conn *pgx.Conn) error {
 			return errMoved
 		}
 		if conn.IsClosed() {
-			return describe("monitor the server", err)
+			return Describe("monitor the server", err)
 		}
 		if err := m.serve(ctx, conn); err != nil {
 			return err

@@ -33,7 +33,7 @@ func (p *Published) Lacks(seen []Unpublished) *Error {
 	}
 	return &Error{
 		Kind: ErrTable, Text: fmt.Sprintf("a table %s was not in publication %q, and was then dropped or renamed", replaced[0], p.Name),
-		Fix: changedHint, Err: &ReplacedError{replaced},
+		Fix: ChangedHint, Err: &ReplacedError{replaced},
 	}
 }
 
@@ -41,26 +41,26 @@ func (p *Published) Lacks(seen []Unpublished) *Error {
 // at once, and newer events would come first. So the hint has the grant, too.
 func notPublished(ctx context.Context, conn *pgx.Conn, p *Publication, def *Definition) *Error {
 	publication := p.Name
-	fix := "alter publication " + pg.QuoteIdent(publication) + " add table " + def.quoted()
+	fix := "alter publication " + pg.QuoteIdent(publication) + " add table " + def.Quoted()
 	e := &Error{
 		Kind: ErrPublication, Unpublished: &Unpublished{def.Table, def.OID},
 		Text: fmt.Sprintf("table %s is not in publication %q", def.Table, publication),
 		Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),
 	}
-	if refusal, ok := errors.AsType[*Error](checkSelected(ctx, conn, def.Table)); ok {
+	if refusal, ok := errors.AsType[*Error](CheckSelected(ctx, conn, def.Table)); ok {
 		e.Text += ", and " + refusal.Text
 		e.Fix = refusal.Remedy()
 		return e
 	}
 	if p.Update || p.Delete {
-		if lacks, _ := pg.FindNoIdentity(ctx, conn, []string{def.quoted()}, p.Name); lacks != nil {
+		if lacks, _ := pg.FindNoIdentity(ctx, conn, []string{def.Quoted()}, p.Name); lacks != nil {
 			e.Fix = problem.Do("%s, so its updates or deletes would fail in this publication. "+
 				"Give it one, or first run: alter publication %s set (publish = 'insert'). Then: %s", lacks.String(), pg.QuoteIdent(publication), e.Remedy())
 		}
 	}
 	var role string
 	if conn.QueryRow(ctx, `select quote_ident(current_user) where not has_table_privilege($1::bigint::oid, 'select')`, int64(def.OID)).Scan(&role) == nil {
-		e.Fix = e.Remedy().Warn("to publish them before newer events, first run: grant select on %s to %s", def.quoted(), role)
+		e.Fix = e.Remedy().Warn("to publish them before newer events, first run: grant select on %s to %s", def.Quoted(), role)
 	} else { // an administrator may be asking
 		e.Fix = e.Remedy().Warn("grant the relay SELECT on the table first, to publish them before newer events")
 	}

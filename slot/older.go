@@ -45,7 +45,7 @@ func MayHaveOlderRows(ctx context.Context, conn *pgx.Conn, name, publication str
 		return true, nil
 	}
 	if err != nil {
-		return false, describe("check for rows that are older than slot "+quote(name), err)
+		return false, Describe("check for rows that are older than slot "+quote(name), err)
 	}
 	if !known || len(scans) == 0 {
 		return !known, nil
@@ -60,7 +60,7 @@ func MayHaveOlderRows(ctx context.Context, conn *pgx.Conn, name, publication str
 	if err == nil || gaveUp(err) {
 		return older || err != nil, nil
 	}
-	described := describeOnSlot(name, "preview what slot "+quote(name)+" will send", err)
+	described := DescribeOnSlot(name, "preview what slot "+quote(name)+" will send", err)
 	if pg.IsRefusal(err) && !errors.Is(described, ErrInUse) && !errors.Is(described, ErrDenied) { // the server cannot decode that part
 		return true, nil
 	}
@@ -71,7 +71,7 @@ func MayHaveOlderRows(ctx context.Context, conn *pgx.Conn, name, publication str
 func scansOfUsedTables(ctx context.Context, conn *pgx.Conn, tables []Table) (scans []string, known bool, err error) {
 	names := make([]string, len(tables))
 	for i, t := range tables {
-		names[i] = t.quoted()
+		names[i] = t.Quoted()
 	}
 	var b pg.Batch
 	var used []usedTable

@@ -132,36 +132,6 @@ func TestOpenWhileInUse(t *testing.T) {
 	})
 }
 
-// TestOpenWhileRowsArePublished: an instance that fills a gap does not stream meanwhile. No other instance takes the slot.
-func TestOpenWhileRowsArePublished(t *testing.T) {
-	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
-		exec(t, conn, "create table events (id int)",
-			"create publication pub for table events with (publish = 'insert')",
-			"select pg_create_logical_replication_slot('orders', 'pgoutput')")
-		opt := streamOptions(t, srv.DSN("app"))
-		snapshot, err := OpenSnapshot(t.Context(), SnapshotOptions{Config: opt.Config, Application: "walpost/orders/other", Slot: "orders", Existing: true})
-		if err != nil {
-			t.Fatal(twoLines(err))
-		}
-		t.Cleanup(func() { snapshot.Close(context.Background()) })
-		if s, err := Open(t.Context(), opt); err == nil {
-			s.Abort()
-			t.Error("the slot was taken")
-		} else if !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), "walpost/orders/other") {
-			t.Errorf("got %s", twoLines(err))
-		}
-		// Its own last session does not hold it up.
-		opt.Application = "walpost/orders/other"
-		s, err := Open(t.Context(), opt)
-		if err != nil {
-			t.Fatal(twoLines(err))
-		}
-		s.Abort()
-	})
-}
-
 // TestOpenKeepsHistoryOfLastMark deletes a table's first row, after which only the mark can know that it was published.
 func TestOpenKeepsHistoryOfLastMark(t *testing.T) {
 	t.Parallel()

@@ -3,6 +3,7 @@ package slot
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -26,7 +27,7 @@ func Advance(ctx context.Context, conn *pgx.Conn, name string, to pglogrepl.LSN)
 		now, err = pglogrepl.ParseLSN(lsn)
 	}
 	if err != nil {
-		return 0, describeOnSlot(name, "advance slot "+quote(name), err)
+		return 0, DescribeOnSlot(name, "advance slot "+strconv.Quote(name), err)
 	}
 	return now, nil
 }
@@ -34,7 +35,7 @@ func Advance(ctx context.Context, conn *pgx.Conn, name string, to pglogrepl.LSN)
 // Drop drops a slot that is not in use. The server forgets the WAL that only it held.
 func Drop(ctx context.Context, conn *pgx.Conn, name string) error {
 	if _, err := conn.Exec(ctx, `select pg_drop_replication_slot($1)`, name); err != nil {
-		return describeOnSlot(name, "drop slot "+quote(name), err)
+		return DescribeOnSlot(name, "drop slot "+strconv.Quote(name), err)
 	}
 	return nil
 }
@@ -73,7 +74,7 @@ func KnownUsers(ctx context.Context, conn *pgx.Conn, name string) (list []User, 
 }
 
 func users(ctx context.Context, conn *pgx.Conn, sql, name string) ([]User, error) {
-	return queryAll[User](ctx, conn, "identify the session using slot "+quote(name), sql, name)
+	return QueryAll[User](ctx, conn, "identify the session using slot "+strconv.Quote(name), sql, name)
 }
 
 const insertedSQL = `select pg_snapshot_xmin(pg_current_snapshot())::text, pg_current_wal_insert_lsn()::text`
@@ -129,7 +130,7 @@ func EndedWithin(ctx context.Context, conn *pgx.Conn, wait time.Duration) (at pg
 		err = retry.Wait(ctx, 20*time.Millisecond)
 	}
 	if err != nil {
-		return 0, "", describe("read the end of the WAL", err)
+		return 0, "", Describe("read the end of the WAL", err)
 	}
 	return at, xid, nil
 }

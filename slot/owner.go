@@ -23,7 +23,7 @@ select n.nspname, c.relname
 // to the server for one outbox is gone for the other. The mark is of the Published with which the
 // slot was made, or read last.
 func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication string, tables []Table) error {
-	before := marked(mark)
+	before := Marked(mark)
 	if before == nil {
 		return nil
 	}
@@ -38,7 +38,7 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 		return nil // tables of one publication are missed where their rows come
 	}
 	schemas, names := SplitTables(tables)
-	others, err := queryAll[Table](ctx, conn, "check which outbox the slot belongs to", ownTablesSQL, before.OIDs(), schemas, names)
+	others, err := QueryAll[Table](ctx, conn, "check which outbox the slot belongs to", ownTablesSQL, before.OIDs(), schemas, names)
 	if err != nil {
 		return err
 	}

@@ -50,22 +50,22 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 		return p, row.Scan(&p.Root, &p.Schema, &p.Name, &p.Foreign, &p.Unlogged, &p.Parent.Schema, &p.Parent.Name, &p.Bound, &p.Rewritten, &p.LaterColumns, &p.OID, &p.Toast)
 	})
 	if err != nil {
-		return describe("look up the partitions of the outbox", err)
+		return Describe("look up the partitions of the outbox", err)
 	}
 	for _, p := range partitions {
 		switch t := tables[p.Root]; {
 		case p.Foreign:
-			detach := "alter table " + p.Parent.quoted() + " detach partition " + p.quoted()
+			detach := "alter table " + p.Parent.Quoted() + " detach partition " + p.Quoted()
 			return &Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("partition %s of %s is a foreign table: rows that are written to it never reach the WAL", p.Table, t.Table),
 				Fix: problem.If("it is an archive", "detach it: %s", detach).
 					Else("if events are written to it, replace it with an ordinary partition: begin; %s; create table %s partition of %s %s; "+
 						"insert into %s overriding system value select * from %s; commit",
-						detach, Table{p.Schema, p.Name + "_logged"}.quoted(), p.Parent.quoted(), p.Bound, t.quoted(), p.quoted()),
+						detach, Table{p.Schema, p.Name + "_logged"}.Quoted(), p.Parent.Quoted(), p.Bound, t.Quoted(), p.Quoted()),
 			}
 		case p.Unlogged:
-			fix := "alter table " + p.quoted() + " set logged"
+			fix := "alter table " + p.Quoted() + " set logged"
 			return &Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("partition %s of %s is unlogged: rows that are written to it never reach the WAL", p.Table, t.Table),

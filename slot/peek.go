@@ -3,6 +3,7 @@ package slot
 import (
 	"context"
 	"errors"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -17,7 +18,7 @@ import (
 // slot must not be in use: then the error is an ErrInUse. On a slot that has much
 // WAL before it, this takes as long as reading that. patient lifts the statement timeout.
 func FirstUnconfirmed(ctx context.Context, conn *pgx.Conn, name, publication string, patient bool) (time.Time, error) {
-	doing := "preview what slot " + quote(name) + " will send"
+	doing := "preview what slot " + strconv.Quote(name) + " will send"
 	var data []byte
 	var b pg.Batch
 	if patient {
@@ -33,7 +34,7 @@ func FirstUnconfirmed(ctx context.Context, conn *pgx.Conn, name, publication str
 		return time.Time{}, refusedInUse(info, pe)
 	}
 	if err != nil {
-		return time.Time{}, describe(doing, err)
+		return time.Time{}, Describe(doing, err)
 	}
 	// Begin: 'B', the commit LSN, the commit time in microseconds since 2000, the
 	// xid (protocol-logicalrep-message-formats).

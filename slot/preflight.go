@@ -3,6 +3,7 @@ package slot
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -56,7 +57,7 @@ func (s *Stream) preflight(ctx context.Context, conn *pgx.Conn) (*Info, error) {
 // connect may take such a lock: it counts only for one that may write the checkpoint.
 const snapshotSQL = `
 select l.pid, coalesce(a.application_name, '') from pg_locks l left join pg_stat_activity a using (pid)
- where ` + pg.AdvisoryLock + ` = ` + snapshotLock + `
+ where ` + pg.AdvisoryLock + ` = ` + SnapshotLockSQL + `
    and not ` + ofAStranger + `
    and l.pid is not null and starts_with($2, a.application_name) is not true limit 1`
 
@@ -67,7 +68,7 @@ const ofAStranger = `exists (select from pg_class c where c.relnamespace = (sele
 // strangersLockSQL also finds a prepared transaction, which has no session.
 const strangersLockSQL = `
 select exists (select from pg_locks l left join pg_stat_activity a using (pid)
- where ` + pg.AdvisoryLock + ` = ` + snapshotLock + ` and (l.pid is null or ` + ofAStranger + `))`
+ where ` + pg.AdvisoryLock + ` = ` + SnapshotLockSQL + ` and (l.pid is null or ` + ofAStranger + `))`
 
 // SnapshotLocked names a session that is no relay and has the lock of the snapshot. It gives nil if it finds none. A relay
 // waits for that session, too: without the lock, another instance could publish newer events before the rows of the table.
@@ -76,11 +77,11 @@ func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *Error {
 	if err := conn.QueryRow(ctx, strangersLockSQL, name).Scan(&locked); err != nil || !locked {
 		return nil
 	}
-	who, hint := pg.Holder(ctx, conn, snapshotLockName+name)
+	who, hint := pg.Holder(ctx, conn, pg.SnapshotLock+name)
 	if who == "" {
 		return nil
 	}
-	return &Error{Kind: ErrInUse, Text: "the snapshot or backfill for slot " + quote(name) + " cannot start, which also blocks new events: " + who, HintText: hint}
+	return &Error{Kind: ErrInUse, Text: "the snapshot or backfill for slot " + strconv.Quote(name) + " cannot start, which also blocks new events: " + who, HintText: hint}
 }
 
 // addSnapshotQuery sets held while another instance publishes rows of the tables, which come before the
@@ -90,7 +91,7 @@ func addSnapshotQuery(b *pg.Batch, opt StreamOptions, held *error) {
 	var application string
 	b.Add(snapshotSQL, []any{opt.Slot, opt.Application}, []any{&pid, &application}, func() error {
 		*held = &Error{
-			Kind: ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which is running a snapshot or backfill first", quote(opt.Slot), pid, application), HintText: inUseHint,
+			Kind: ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which is running a snapshot or backfill first", strconv.Quote(opt.Slot), pid, application), HintText: inUseHint,
 		}
 		return nil
 	})
@@ -136,28 +137,28 @@ func ReadMark(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (string, e
 	if err != nil {
 		return "", err
 	}
-	c := coverage{publication: opt.Publication, named: opt.Tables, connector: opt.Connector, noHistory: true}
-	published, err := c.selectAndCheck(ctx, conn, opt.Select, false)
+	c := Coverage{Publication: opt.Publication, Named: opt.Tables, Connector: opt.Connector, NoHistory: true}
+	published, err := c.SelectAndCheck(ctx, conn, opt.Select, false)
 	if err != nil {
 		return "", err
 	}
-	return published.MarkAt(info), nil
+	return published.MarkAt(info.Looked()), nil
 }
 
 // checkTables looks at the publication and the tables as they are now. active is false while another instance has the slot.
 func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions, active bool) (*Published, error) {
-	c := coverage{publication: opt.Publication, named: opt.Tables, connector: opt.Connector, complete: !opt.Connector, before: opt.Expected, noHistory: !active}
+	c := Coverage{Publication: opt.Publication, Named: opt.Tables, Connector: opt.Connector, Complete: !opt.Connector, Before: opt.Expected, NoHistory: !active}
 	if opt.Expected == nil { // else the tables fitted then
-		c.fits = opt.Fits
+		c.Fits = opt.Fits
 	}
 	if opt.LastMark != nil {
 		mark, err := opt.LastMark(ctx, conn)
 		if err != nil {
 			return nil, err
 		}
-		c.stored = marked(mark)
+		c.Stored = Marked(mark)
 	}
-	published, err := c.selectAndCheck(ctx, conn, opt.Select, active)
+	published, err := c.SelectAndCheck(ctx, conn, opt.Select, active)
 	if err != nil || opt.Expected == nil {
 		return published, err
 	}
@@ -166,3 +167,6 @@ func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions, active 
 	}
 	return published, opt.Expected.Changed(published)
 }
+
+// SnapshotLockSQL is the number of the advisory lock that an instance has while it publishes rows.
+const SnapshotLockSQL = "hashtextextended('" + pg.SnapshotLock + "' || $1, 0)"

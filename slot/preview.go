@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -76,12 +77,12 @@ func Preview(ctx context.Context, opt PreviewOptions, each func(*Message) (more 
 	defer context.AfterFunc(ctx, func() { _ = repl.Conn().SetReadDeadline(time.Now()) })()
 	if pg.AnyBytes(repl) {
 		if _, err := repl.Exec(ctx, "set client_encoding = SQL_ASCII").ReadAll(); err != nil {
-			return p, describe("check slot "+quote(opt.Slot), err)
+			return p, Describe("check slot "+strconv.Quote(opt.Slot), err)
 		}
 	}
 	id, err := pglogrepl.IdentifySystem(ctx, repl)
 	if err != nil {
-		return p, describe("check slot "+quote(opt.Slot), err)
+		return p, Describe("check slot "+strconv.Quote(opt.Slot), err)
 	}
 	p.End = id.XLogPos
 	var name string
@@ -147,7 +148,7 @@ func createTemporary(ctx context.Context, repl *pgconn.PgConn) (string, error) {
 		}
 	}
 	if err != nil {
-		return "", describe("create a temporary slot", err)
+		return "", Describe("create a temporary slot", err)
 	}
 	return name, nil
 }
@@ -165,13 +166,13 @@ func copySlot(ctx context.Context, repl *pgconn.PgConn, slot string, required bo
 		}
 		return "", &Error{
 			Kind: ErrServer, SQLState: pg.SQLState(err), Err: err, HintText: moreSlotsHint,
-			Text: "no replication slot is free for a temporary copy of slot " + quote(slot),
+			Text: "no replication slot is free for a temporary copy of slot " + strconv.Quote(slot),
 		}
 	case pgerrcode.UndefinedObject:
 		return "", notFound(slot, err)
 	}
 	if err != nil {
-		return "", describe("copy slot "+quote(slot), err)
+		return "", Describe("copy slot "+strconv.Quote(slot), err)
 	}
 	return name, nil
 }
@@ -208,11 +209,11 @@ func previewFailed(opt *PreviewOptions, err error) error {
 	switch state := pg.SQLState(err); state {
 	case pgerrcode.ObjectInUse:
 		return &Error{
-			Kind: ErrInUse, SQLState: state, Err: err, Text: "slot " + quote(opt.Slot) + " is in use, and no replication slot is free for a temporary copy of it",
+			Kind: ErrInUse, SQLState: state, Err: err, Text: "slot " + strconv.Quote(opt.Slot) + " is in use, and no replication slot is free for a temporary copy of it",
 			HintText: moreSlotsHint,
 		}
 	case pgerrcode.UndefinedObject:
 		return publicationGone(opt.Publication, state, err)
 	}
-	return describe("preview what slot "+quote(opt.Slot)+" will send", err)
+	return Describe("preview what slot "+strconv.Quote(opt.Slot)+" will send", err)
 }

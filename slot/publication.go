@@ -155,10 +155,10 @@ func (l *Looked) after(xid uint32) bool {
 	return err == nil && int32(xid-uint32(next)) < 0 // ids go round
 }
 
-// elsewhere says that another database cluster is looked at. Its publication is another one,
+// IsElsewhere says that another database cluster is looked at. Its publication is another one,
 // and says nothing about ours.
-func (p *Published) elsewhere(info *Info) bool {
-	return p != nil && p.SystemID != "" && info.SystemID != "" && p.SystemID != info.SystemID
+func (p *Published) IsElsewhere(systemID string) bool {
+	return p != nil && p.SystemID != "" && systemID != "" && p.SystemID != systemID
 }
 
 var publicationSQL = `
@@ -170,22 +170,22 @@ select oid, pubinsert, pubupdate, pubdelete, pubtruncate, pubviaroot, puballtabl
 // the tables. An *Error is a definite answer; other errors mean that there was
 // none.
 func CheckPublication(ctx context.Context, conn *pgx.Conn, name string, tables []Table) (*Published, error) {
-	return coverage{publication: name, named: tables}.check(ctx, conn)
+	return Coverage{Publication: name, Named: tables}.check(ctx, conn)
 }
 
 // CheckPublicationSince is CheckPublication for the publication of a Mark. Its PendingPartitions include those that were
 // attached since then.
 func CheckPublicationSince(ctx context.Context, conn *pgx.Conn, mark ParsedMark, tables []Table) (*Published, error) {
-	return coverage{publication: mark.name(), named: tables, stored: mark.before}.check(ctx, conn)
+	return Coverage{Publication: mark.name(), Named: tables, Stored: mark.before}.check(ctx, conn)
 }
 
 const versionSQL = `select current_setting('server_version_num')::int`
 
-// versionKey names the server_version_num that Inspect and CheckServer leave on their connection.
-const versionKey = "walpost.version"
+// VersionKey names the server_version_num that Inspect and CheckServer leave on their connection.
+const VersionKey = "walpost.version"
 
 func serverVersion(ctx context.Context, conn *pgx.Conn) (int, error) {
-	version, known := conn.PgConn().CustomData()[versionKey].(int)
+	version, known := conn.PgConn().CustomData()[VersionKey].(int)
 	if known {
 		return version, nil
 	}
@@ -215,7 +215,7 @@ func findPublicationAndTables(ctx context.Context, conn *pgx.Conn, name string, 
 	AddPublicationQuery(&b, name, &publication)
 	found.addQuery(&b, tables)
 	if err := b.Run(ctx, conn); err != nil {
-		return nil, found, describe("look up publication "+quote(name), err)
+		return nil, found, Describe("look up publication "+quote(name), err)
 	}
 	return publication, found, nil
 }
@@ -230,7 +230,7 @@ func CheckComplete(ctx context.Context, conn *pgx.Conn, p *Published, tables []T
 	}
 	var parents []uint32
 	if err := conn.QueryRow(ctx, parentsSQL, p.OIDs()).Scan(&parents); err != nil {
-		return describe("check for tables that inherit from the outbox", err)
+		return Describe("check for tables that inherit from the outbox", err)
 	}
 	return checkComplete(ctx, conn, p, tables, parents)
 }
@@ -295,7 +295,7 @@ func checkColumns(ctx context.Context, conn *pgx.Conn, p *Published, t *Publishe
 // publishAnew takes a row filter or a column list off. Other tables stay as they are.
 func publishAnew(publication string, t Table) string {
 	name := pg.QuoteIdent(publication)
-	return "publish the whole table: begin; alter publication " + name + " drop table " + t.quoted() + "; alter publication " + name + " add table " + t.quoted() + "; commit"
+	return "publish the whole table: begin; alter publication " + name + " drop table " + t.Quoted() + "; alter publication " + name + " add table " + t.Quoted() + "; commit"
 }
 
 const otherTablesSQL = `
@@ -309,5 +309,5 @@ select p.schemaname, p.tablename
 // OtherTables lists up to ten tables in the publication that are none of the
 // outbox tables.
 func OtherTables(ctx context.Context, conn *pgx.Conn, p *Published) ([]Table, error) {
-	return queryAll[Table](ctx, conn, "look up publication "+quote(p.Name), fmt.Sprintf(otherTablesSQL, pg.PublishedTables(conn)), p.Name, p.OIDs())
+	return QueryAll[Table](ctx, conn, "look up publication "+quote(p.Name), fmt.Sprintf(otherTablesSQL, pg.PublishedTables(conn)), p.Name, p.OIDs())
 }

@@ -269,7 +269,7 @@ func TestDroppedTableOfAConnector(t *testing.T) {
 		exec(t, conn, "create table january (id int)", "create table february (id int)", "create publication p for table january, february")
 		tables := []Table{{"public", "january"}, {"public", "february"}}
 		look := func(connector bool) (*Published, error) {
-			return coverage{publication: "p", named: tables, connector: connector}.check(t.Context(), conn)
+			return Coverage{Publication: "p", Named: tables, Connector: connector}.check(t.Context(), conn)
 		}
 		before, err := look(true)
 		if err != nil {
@@ -498,7 +498,7 @@ func TestAddedToAllTables(t *testing.T) {
 			exec(t, conn, "create table unwritten (id int)", "create table written (id int)", "insert into written values (1)",
 				"create table unwritten_parts (id int) partition by range (id)", "create table unwritten_part partition of unwritten_parts default",
 				"create table part partition of events for values from (0) to (10)", "insert into events values (1)")
-			looked := &Info{}
+			looked := &Looked{}
 			must.OK(t, conn.QueryRow(t.Context(), "select pg_snapshot_xmax(pg_current_snapshot())::text").Scan(&looked.NextXID))
 			for name, gap := range gaps {
 				now, err := CheckPublication(t.Context(), conn, publication, []Table{{"public", name}})

@@ -27,7 +27,7 @@ func Root(ctx context.Context, conn *pgx.Conn, publication string, relOID uint32
 		return Table{}, false, false, nil
 	}
 	if err != nil {
-		return Table{}, false, false, describe("look up a partition's table", err)
+		return Table{}, false, false, Describe("look up a partition's table", err)
 	}
 	return root, published, true, nil
 }

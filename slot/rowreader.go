@@ -4,15 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -49,7 +46,7 @@ func readError(def *Definition, err error) error {
 	if err == nil {
 		return nil
 	}
-	return describe("read "+def.String(), err)
+	return Describe("read "+def.String(), err)
 }
 
 // queryText calls each for the rows of a statement, which has at least that many columns.
@@ -101,7 +98,7 @@ func newRowReader(conn *pgx.Conn, def *Definition, maxBytes int) *rowReader {
 func EachRow(ctx context.Context, conn *pgx.Conn, def *Definition, columns []string, where string, each func(row [][]byte, long *Long) error) error {
 	r := newRowReader(conn, def, 0)
 	r.columns = columns
-	return r.readAll(ctx, def.from()+where, each)
+	return r.readAll(ctx, fromClause(def)+where, each)
 }
 
 const rowsAtOnce = 500
@@ -237,17 +234,13 @@ const byRefSQL = `select %s
  where t.ctid = u.walpost_c and t.tableoid = u.walpost_o and t.xmin = u.walpost_x and coalesce(pg_relation_filenode(t.tableoid), 0) = u.walpost_f%s
  order by u.walpost_n`
 
-// boundsSQL returns a condition that every row of the partitions $1 meets. Without it, the server looks for each ctid in
-// every partition.
-var boundsSQL = `select ' and (' || string_agg(` + pg.PartitionBounds("p.oid") + `, ' or ') || ')' from unnest($1::text::oid[]) p (oid)`
-
 // readBounds sets bounds for the partitions with the given OIDs.
 func (r *rowReader) readBounds(ctx context.Context, oids []string) error {
 	oids = slices.Compact(slices.Sorted(slices.Values(oids)))
 	if !r.def.Partitioned || slices.Equal(oids, r.partitions) {
 		return nil
 	}
-	if err := r.conn.QueryRow(ctx, boundsSQL, "{"+strings.Join(oids, ",")+"}").Scan(&r.bounds); err != nil {
+	if err := r.conn.QueryRow(ctx, BoundsSQL, "{"+strings.Join(oids, ",")+"}").Scan(&r.bounds); err != nil {
 		return err
 	}
 	r.partitions = oids
@@ -264,7 +257,7 @@ func (r *rowReader) query(ctx context.Context, refs []ref, expressions string, c
 	if err := r.readBounds(ctx, tables); err != nil {
 		return err
 	}
-	statement := fmt.Sprintf(byRefSQL, expressions, strings.Join(tables, ","), strings.Join(files, ","), strings.Join(ctids, `","`), strings.Join(xids, ","), r.def.from(), r.bounds)
+	statement := fmt.Sprintf(byRefSQL, expressions, strings.Join(tables, ","), strings.Join(files, ","), strings.Join(ctids, `","`), strings.Join(xids, ","), fromClause(r.def), r.bounds)
 	if r.inTransaction {
 		if _, err := r.conn.Exec(ctx, "savepoint walpost_row"); err != nil {
 			return err
@@ -277,16 +270,4 @@ func (r *rowReader) query(ctx context.Context, refs []ref, expressions string, c
 		}
 	}
 	return err
-}
-
-// Unprintable says that the server has refused to print a value. It is too long: in the text of JSON a
-// control character takes six times its room, and a number up to 9,000 times. Or the database has another
-// encoding than UTF-8, and the value has a character that UTF-8 lacks.
-func Unprintable(err error) bool {
-	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (tooLong(e) || e.Code == pgerrcode.UntranslatableCharacter)
-}
-
-func tooLong(e *pgconn.PgError) bool {
-	return e.Code == pgerrcode.ProgramLimitExceeded || e.Code == "XX000" && strings.HasPrefix(e.Message, "invalid memory alloc request size")
 }

@@ -34,7 +34,7 @@ func (r rowSet) where(conditions ...string) rowSet {
 
 // String returns the SQL that follows FROM in a query of the rows.
 func (r rowSet) String() string {
-	from := cmp.Or(r.blocks, r.def.from())
+	from := cmp.Or(r.blocks, fromClause(r.def))
 	if len(r.conditions) == 0 {
 		return from
 	}
@@ -69,14 +69,14 @@ func (r rowSet) locate(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	}
-	return fmt.Sprintf(blocksSQL, pg.QuoteLiteral(first), pg.QuoteLiteral(last), r.def.from(), pg.QuoteIdent(r.def.Name)), nil
+	return fmt.Sprintf(blocksSQL, pg.QuoteLiteral(first), pg.QuoteLiteral(last), fromClause(r.def), pg.QuoteIdent(r.def.Name)), nil
 }
 
 // query scans the only row of a statement, which is too long and too specific for the statement cache.
 func (r rowSet) query(ctx context.Context, sql string, into ...any) error {
 	err := r.conn.QueryRow(ctx, sql, pgx.QueryExecModeExec).Scan(into...)
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
-		return describe("read "+r.def.String(), err)
+		return Describe("read "+r.def.String(), err)
 	}
 	return err
 }

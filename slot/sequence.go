@@ -36,8 +36,8 @@ func Sequence(ctx context.Context, conn *pgx.Conn, def *Definition, column strin
 	if name, last, err = readSequence(ctx, conn, def, column); err != nil {
 		return "", 0, err
 	}
-	if last < 0 && (checkSelected(ctx, conn, def.Table) != nil ||
-		conn.QueryRow(ctx, "select coalesce(max("+pg.QuoteIdent(column)+")::bigint, 0) from "+def.quoted()).Scan(&last) != nil) {
+	if last < 0 && (CheckSelected(ctx, conn, def.Table) != nil ||
+		conn.QueryRow(ctx, "select coalesce(max("+pg.QuoteIdent(column)+")::bigint, 0) from "+def.Quoted()).Scan(&last) != nil) {
 		last = math.MaxInt64
 	}
 	return name, last, nil
@@ -66,7 +66,7 @@ func (r rowSet) suspectRestart(ctx context.Context, k keys, number, at string) (
 	var block int64
 	err = r.query(ctx, fmt.Sprintf(disagreeSQL, r, number, k.fallbackOrder().By, r.contiguous, at), &least, &greatest, &disagree, &unexplained, &block)
 	if err == nil && disagree && !unexplained {
-		err = r.query(ctx, fmt.Sprintf(continuesSQL, r.def.from(), number, least, max(block-8, 0), block+8), &continues)
+		err = r.query(ctx, fmt.Sprintf(continuesSQL, fromClause(r.def), number, least, max(block-8, 0), block+8), &continues)
 	}
 	return least, greatest, disagree && !continues, err
 }
@@ -99,7 +99,7 @@ func (r rowSet) sequenceRestarted(ctx context.Context, k keys) (restarted bool, 
 		least, greatest, possible, err = r.suspectRestart(ctx, k, number, at)
 	}
 	if err == nil && possible && least < greatest {
-		err = r.query(ctx, fmt.Sprintf(repeatedSQL, r.def.from(), number, at, pg.RowAge("xmin"), least, greatest), &restarted)
+		err = r.query(ctx, fmt.Sprintf(repeatedSQL, fromClause(r.def), number, at, pg.RowAge("xmin"), least, greatest), &restarted)
 	}
 	if err != nil || restarted {
 		return restarted, err

@@ -64,3 +64,11 @@ func twoLines(err error) string {
 	}
 	return fmt.Sprintf("error: %s\nhint: %s", err, hint)
 }
+
+func value[T any](t *testing.T, conn *pgx.Conn, sql string) (v T) {
+	t.Helper()
+	if err := conn.QueryRow(t.Context(), sql).Scan(&v); err != nil {
+		t.Fatalf("%s: %v", sql, err)
+	}
+	return v
+}

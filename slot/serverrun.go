@@ -16,7 +16,7 @@ func (p *Published) addServerRunQuery(b *pg.Batch) {
 
 // trustsCommands reports whether cmin is valid in the rows that were written since the previous check. The WAL does not
 // record it, so it is wrong on a standby and after a crash.
-func (c coverage) trustsCommands(now *Published) bool {
+func (c Coverage) trustsCommands(now *Published) bool {
 	previous := c.previous()
 	return now.ServerRun != "" && (previous == nil || previous.ServerRun == now.ServerRun)
 }

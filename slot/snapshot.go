@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync"
 	"time"
 
@@ -110,7 +111,7 @@ func (s *Snapshot) open(ctx context.Context) error {
 		return err
 	}
 	if _, err := s.conn.Exec(ctx, readingSettings); err != nil {
-		return describe("take a snapshot", err)
+		return Describe("take a snapshot", err)
 	}
 	if err := s.lock(ctx); err != nil {
 		return err
@@ -137,11 +138,11 @@ func (s *Snapshot) open(ctx context.Context) error {
 		return err
 	}
 	if _, err := s.repl.Exec(ctx, readingSettings).ReadAll(); err != nil {
-		return describe("take a snapshot", err)
+		return Describe("take a snapshot", err)
 	}
 	id, err := pglogrepl.IdentifySystem(ctx, s.repl)
 	if err != nil {
-		return describe("identify system", err)
+		return Describe("identify system", err)
 	}
 	s.temporary = fmt.Sprintf("walpost_snapshot_%d", s.repl.PID())
 	stop := NameOpenTransaction(ctx, s.conn.Config(), "")
@@ -156,11 +157,11 @@ func (s *Snapshot) open(ctx context.Context) error {
 	})
 	expiry.Stop()
 	if stop(); err != nil {
-		return passes(createFailed(ctx, s.conn, CreateOptions{Name: s.temporary, Wait: s.opt.Wait}, err))
+		return AsPassing(DescribeCreation(ctx, s.conn, CreateOptions{Name: s.temporary, Wait: s.opt.Wait}, err))
 	}
 	lsn, err := pglogrepl.ParseLSN(created.ConsistentPoint)
 	if err != nil {
-		return describe("take a snapshot", err)
+		return Describe("take a snapshot", err)
 	}
 	s.history = History{SystemID: id.SystemID, Timeline: id.Timeline, LSN: lsn}
 	// The exported snapshot is gone with the next command on that connection.
@@ -170,7 +171,7 @@ func (s *Snapshot) open(ctx context.Context) error {
 		"set transaction snapshot " + pg.QuoteLiteral(created.SnapshotName),
 	} {
 		if _, err := s.conn.Exec(ctx, statement); err != nil {
-			return describe("take a snapshot", err)
+			return Describe("take a snapshot", err)
 		}
 	}
 	rememberKeys(s.conn)
@@ -186,7 +187,7 @@ func (s *Snapshot) open(ctx context.Context) error {
 			_, err := s.conn.Exec(ctx, statement+" limit 0")
 			return err
 		}); err != nil {
-			return s.refused(def, describe("read "+def.String(), err))
+			return s.refused(def, Describe("read "+def.String(), err))
 		}
 	}
 	if now, err := s.files(ctx); err != nil {
@@ -195,7 +196,7 @@ func (s *Snapshot) open(ctx context.Context) error {
 		return &Error{Kind: ErrInUse, Text: "a table was rewritten while the snapshot was taken", HintText: "no action is needed: the relay takes a new snapshot"}
 	}
 	if err := s.conn.QueryRow(ctx, "select now()").Scan(&s.taken); err != nil {
-		return describe("take a snapshot", err)
+		return Describe("take a snapshot", err)
 	}
 	return nil
 }
@@ -213,22 +214,16 @@ func (s *Snapshot) syncWithPrimary(ctx context.Context) error {
 	return s.awaitReplay(ctx, primary)
 }
 
-// snapshotLock is the number of the advisory lock that an instance has while it publishes rows.
-const (
-	snapshotLock     = "hashtextextended('" + snapshotLockName + "' || $1, 0)"
-	snapshotLockName = pg.SnapshotLock
-)
-
 // lock keeps other instances away: there is no slot yet that could, or no relay streams from it meanwhile.
 func (s *Snapshot) lock(ctx context.Context) error {
 	var ours bool
-	err := s.conn.QueryRow(ctx, "select pg_try_advisory_lock("+snapshotLock+")", s.opt.Slot).Scan(&ours)
+	err := s.conn.QueryRow(ctx, "select pg_try_advisory_lock("+SnapshotLockSQL+")", s.opt.Slot).Scan(&ours)
 	if err != nil {
-		return describe("take a snapshot", err)
+		return Describe("take a snapshot", err)
 	}
 	if !ours {
-		e := &Error{Kind: ErrInUse, Text: "another instance is taking the snapshot for slot " + quote(s.opt.Slot), HintText: "no action is needed: this instance waits for the snapshot to finish"}
-		if who, hint := pg.Holder(ctx, s.conn, snapshotLockName+s.opt.Slot); who != "" { // it may be none of ours
+		e := &Error{Kind: ErrInUse, Text: "another instance is taking the snapshot for slot " + strconv.Quote(s.opt.Slot), HintText: "no action is needed: this instance waits for the snapshot to finish"}
+		if who, hint := pg.Holder(ctx, s.conn, pg.SnapshotLock+s.opt.Slot); who != "" { // it may be none of ours
 			e.Text = e.Text + ": " + who
 			e.Fix = problem.Plain(hint)
 		}
@@ -239,10 +234,10 @@ func (s *Snapshot) lock(ctx context.Context) error {
 		return err
 	}
 	if info.Exists && !s.opt.Existing {
-		return &Error{Kind: ErrInUse, Text: "slot " + quote(s.opt.Slot) + " was created by another instance", HintText: "no action is needed: this instance waits for the slot"}
+		return &Error{Kind: ErrInUse, Text: "slot " + strconv.Quote(s.opt.Slot) + " was created by another instance", HintText: "no action is needed: this instance waits for the slot"}
 	}
 	if info.Exists && info.Active {
-		return &Error{Kind: ErrInUse, Text: "slot " + quote(s.opt.Slot) + " is in use", HintText: "no action is needed: this instance waits for the slot"}
+		return &Error{Kind: ErrInUse, Text: "slot " + strconv.Quote(s.opt.Slot) + " is in use", HintText: "no action is needed: this instance waits for the slot"}
 	}
 	s.standby = info.InRecovery
 	if info.ConfirmedFlushLSN != nil {
@@ -306,7 +301,7 @@ func (s *Snapshot) selected(ctx context.Context, def *Definition, each func(row 
 		}
 	}
 	if err != nil {
-		return describe("read "+def.String(), err)
+		return Describe("read "+def.String(), err)
 	}
 	return nil
 }
@@ -319,7 +314,7 @@ func (s *Snapshot) MakeSlot(ctx context.Context) error {
 	}
 	s.replMu.Lock()
 	defer s.replMu.Unlock()
-	doing := "create slot " + quote(s.opt.Slot)
+	doing := "create slot " + strconv.Quote(s.opt.Slot)
 	statement := "select pg_copy_logical_replication_slot(" + pg.QuoteLiteral(s.temporary) + ", " + pg.QuoteLiteral(s.opt.Slot) + ", false)"
 	if _, err := s.repl.Exec(ctx, statement).ReadAll(); err != nil {
 		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == pgerrcode.DuplicateObject {
@@ -328,7 +323,7 @@ func (s *Snapshot) MakeSlot(ctx context.Context) error {
 				HintText: "no action is needed: another instance created the slot, and this instance waits for it",
 			}
 		}
-		return createFailed(ctx, s.conn, CreateOptions{Name: s.opt.Slot, Wait: s.opt.Wait}, err)
+		return DescribeCreation(ctx, s.conn, CreateOptions{Name: s.opt.Slot, Wait: s.opt.Wait}, err)
 	}
 	if !s.opt.Failover || s.standby || s.version < 170000 {
 		return nil
@@ -337,7 +332,7 @@ func (s *Snapshot) MakeSlot(ctx context.Context) error {
 	if _, err := s.repl.Exec(ctx, alter).ReadAll(); err != nil {
 		// Another attempt would take it for a slot that is as it should be.
 		_, _ = s.repl.Exec(ctx, "select pg_drop_replication_slot("+pg.QuoteLiteral(s.opt.Slot)+")").ReadAll()
-		return describe(doing+": failover", err)
+		return Describe(doing+": failover", err)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (s *Snapshot) Anchor(ctx context.Context, def *Definition, recent []string)
 	a := Anchor{NeverTruncated: true}
 	if !def.Partitioned {
 		if err := s.conn.QueryRow(ctx, neverTruncatedSQL, int64(def.OID)).Scan(&a.NeverTruncated); err != nil {
-			return a, describe("check whether "+def.String()+" was truncated", err)
+			return a, Describe("check whether "+def.String()+" was truncated", err)
 		}
 	}
 	if s.opt.WrittenSince == "" {

@@ -37,7 +37,7 @@ func (r rowSet) findEmptied(ctx context.Context, column string) (found *Error, c
 		return nil, "", nil
 	}
 	if err != nil {
-		return nil, "", describe("check the columns of "+r.def.String(), err)
+		return nil, "", Describe("check the columns of "+r.def.String(), err)
 	}
 	empty := pg.QuoteIdent(column) + " is null"
 	if given != nil {
@@ -78,7 +78,7 @@ func (s *Snapshot) PassEmptied(ctx context.Context, def *Definition, column stri
 	if found == nil {
 		return nil, nil
 	}
-	def.uncopied = append(def.uncopied, "not "+condition)
+	def.Uncopied = append(def.Uncopied, "not "+condition)
 	return found, nil
 }
 
@@ -103,6 +103,6 @@ func RefuseEmptiedRows(ctx context.Context, conn *pgx.Conn, def *Definition, col
 		return err
 	}
 	e.Fix = e.Remedy().Then("the relay then resumes").
-		Or("To list the rows: select * from %s where %s and %s", def.from(), waits, condition)
+		Or("To list the rows: select * from %s where %s and %s", fromClause(def), waits, condition)
 	return e
 }

@@ -82,7 +82,7 @@ func (s *Snapshot) Narrow(ctx context.Context, def *Definition, by Narrowing) (N
 	newIDs := by.Copied || copied || s.opt.WrittenSince == ""
 	if !newIDs {
 		if err := s.conn.QueryRow(ctx, rewrittenSQL, int64(def.OID)).Scan(&newIDs); err != nil {
-			return ByID, describe("check whether "+def.String()+" was rewritten", err)
+			return ByID, Describe("check whether "+def.String()+" was rewritten", err)
 		}
 	}
 	if !newIDs {
@@ -141,10 +141,10 @@ func (s *Snapshot) checkNewer(ctx context.Context, def *Definition, by Narrowing
 
 // hasRow reports whether the table has that row. Columns that were added or dropped since do not matter.
 func (r *rowReader) hasRow(ctx context.Context, last stored.LastRow) (found bool, err error) {
-	if !r.def.hasColumn(last.Column) {
+	if !r.def.HasColumn(last.Column) {
 		return false, nil
 	}
-	err = r.readAll(ctx, fmt.Sprintf("%s where %s = %d", r.def.from(), pg.QuoteIdent(last.Column), last.Number), func(row [][]byte, long *Long) error {
+	err = r.readAll(ctx, fmt.Sprintf("%s where %s = %d", fromClause(r.def), pg.QuoteIdent(last.Column), last.Number), func(row [][]byte, long *Long) error {
 		for i, c := range r.def.Columns {
 			digest, known := last.Says[c.Name]
 			if known && (long == nil || !long.LeftOut[i]) && digest != ValueDigest(row[i]) {

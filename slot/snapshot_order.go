@@ -71,7 +71,7 @@ func newOrder(exact bool, keys ...string) namedOrder {
 
 // configuredOrder returns the order for a column or an expression that the user has chosen.
 func configuredOrder(def *Definition, by string) namedOrder {
-	if def.hasColumn(by) {
+	if def.HasColumn(by) {
 		by = pg.QuoteIdent(by)
 	}
 	return newOrder(true, by, stored.ByTransaction)
@@ -108,7 +108,7 @@ func hasReplayed(ctx context.Context, conn *pgx.Conn) (replayed bool, err error)
 	const sql = `select case when pg_is_in_recovery() then true else left(pg_walfile_name(pg_current_wal_lsn()), 8) <> '00000001' end`
 	err = pg.Savepoint(ctx, conn, func() error { return conn.QueryRow(ctx, sql).Scan(&replayed) })
 	if err != nil && !pg.IsRefusal(err) {
-		return false, describe("look up the server's timeline", err)
+		return false, Describe("look up the server's timeline", err)
 	}
 	return replayed, nil
 }
@@ -166,7 +166,7 @@ func lookKeys(ctx context.Context, conn *pgx.Conn, def *Definition) (k keys, err
 		k.tracked, err = pg.Answers(ctx, conn, "select pg_xact_commit_timestamp('2'::xid)") // the id of frozen rows
 	}
 	if err != nil {
-		return k, describe("look up the order of "+def.String(), err)
+		return k, Describe("look up the order of "+def.String(), err)
 	}
 	if remembered != nil {
 		remembered[def.OID] = k

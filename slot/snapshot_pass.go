@@ -72,7 +72,7 @@ func (s *Snapshot) inSlotCondition(ctx context.Context, oldest string) (string, 
 		return pg.WrittenAfter(oldest), nil
 	}
 	if err := s.conn.QueryRow(ctx, slotHorizonSQL, s.opt.Slot).Scan(&oldest); err != nil {
-		return "", describe("inspect the slot", err)
+		return "", Describe("inspect the slot", err)
 	}
 	if oldest == "" {
 		return "true", nil
@@ -84,10 +84,10 @@ func (s *Snapshot) inSlotCondition(ctx context.Context, oldest string) (string, 
 func (p *Pass) begin(ctx context.Context, tables []*Definition) error {
 	p.at = bookmark{Unread: make(map[uint32]*tally)}
 	if err := p.s.conn.QueryRow(ctx, "select pg_current_snapshot()::text").Scan(&p.at.Snapshot); err != nil {
-		return describe("take a snapshot", err)
+		return Describe("take a snapshot", err)
 	}
 	for _, def := range tables {
-		if def.hasQuery() {
+		if hasQuery(def) {
 			p.at.Snapshot = ""
 			continue
 		}
@@ -108,7 +108,7 @@ func (p *Pass) seek(ctx context.Context, tables []*Definition) (bool, error) {
 	}
 	for _, def := range tables {
 		unread := p.at.Unread[def.OID]
-		if unread == nil || def.hasQuery() {
+		if unread == nil || hasQuery(def) {
 			return false, nil
 		}
 		if *unread == (tally{}) {
@@ -156,7 +156,7 @@ func (p *Pass) sorted(ctx context.Context, rows rowSet) (string, error) {
 
 // Rows is Snapshot.Rows for the unread rows of one of the tables. A row counts as read once each has returned nil.
 func (p *Pass) Rows(ctx context.Context, def *Definition, each func(row [][]byte, long *Long) error) error {
-	if def.hasQuery() {
+	if hasQuery(def) {
 		p.overlaps = true
 		return p.s.Rows(ctx, def, each)
 	}

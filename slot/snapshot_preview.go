@@ -18,7 +18,7 @@ func PreviewSnapshot(ctx context.Context, opt SnapshotOptions) (_ *Snapshot, err
 	}
 	if err != nil {
 		s.Close(context.WithoutCancel(ctx))
-		return nil, describe("read the tables", err)
+		return nil, Describe("read the tables", err)
 	}
 	rememberKeys(s.conn)
 	return s, nil

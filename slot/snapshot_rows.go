@@ -39,7 +39,7 @@ func (s *Snapshot) LimitRows(ctx context.Context, only, attached []uint32) (err 
 		err = s.conn.QueryRow(ctx, laterRowsSQL, attached).Scan(&s.limits)
 	}
 	if err != nil {
-		return describe("look up the partitions of the outbox", err)
+		return Describe("look up the partitions of the outbox", err)
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (s *Snapshot) inGap() string {
 // filtered returns the rows that Rows reads, without scanning for them.
 func (s *Snapshot) filtered(def *Definition) rowSet {
 	state := s.stateOf(def)
-	rows := s.all(def).where(def.uncopied...).where(state.narrowed...)
+	rows := s.all(def).where(def.Uncopied...).where(state.narrowed...)
 	rows.blocks, rows.contiguous = state.blocks, len(rows.conditions) == 0
 	if s.opt.WrittenSince != "" {
 		rows = rows.where(s.inGap())
@@ -88,7 +88,7 @@ func (s *Snapshot) locate(ctx context.Context, def *Definition, condition string
 // For this method only, def.Select may also be a clause that begins with "where ". Unlike a query, it keeps the
 // snapshot's order, search path and handling of long rows.
 func (s *Snapshot) Rows(ctx context.Context, def *Definition, each func(row [][]byte, long *Long) error) error {
-	if def.hasQuery() {
+	if hasQuery(def) {
 		return s.inPath(ctx, def, func() error { return s.selected(ctx, def, each) })
 	}
 	order, err := s.Order(ctx, def)
@@ -99,7 +99,7 @@ func (s *Snapshot) Rows(ctx context.Context, def *Definition, each func(row [][]
 }
 
 // hasQuery reports whether Select is a whole query, and not a clause.
-func (d *Definition) hasQuery() bool { return d.Select != "" && !strings.HasPrefix(d.Select, "where ") }
+func hasQuery(d *Definition) bool { return d.Select != "" && !strings.HasPrefix(d.Select, "where ") }
 
 // chosen returns the filtered rows that also meet the clause in Select, if there is one.
 func (s *Snapshot) chosen(def *Definition) rowSet {
@@ -108,7 +108,7 @@ func (s *Snapshot) chosen(def *Definition) rowSet {
 	if isFilter {
 		rows = rows.where(filter)
 	}
-	if isFilter || def.isExpression(s.opt.Order) {
+	if isFilter || isExpression(def, s.opt.Order) {
 		rows.blocks = "" // the user's SQL may refer to the table itself
 	}
 	return rows

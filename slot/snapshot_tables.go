@@ -14,15 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// passes says of a wait for open transactions that was given up that it can be
-// begun again: they end some time.
-func passes(err error) error {
-	if e, ok := errors.AsType[*Error](err); ok && (e.SQLState == pgerrcode.LockNotAvailable || e.SQLState == pgerrcode.QueryCanceled) {
-		e.Kind = ErrInUse
-	}
-	return err
-}
-
 // readingSettings let a session last as long as it takes, whatever role and database are set to, and let the server
 // notice when we are gone: it would keep slot and lock for two hours. pg.Connect has taken off the limits that not
 // every version has.
@@ -45,7 +36,7 @@ func (s *Snapshot) refused(def *Definition, err error) error {
 	}
 	names := make([]string, len(s.opt.Tables))
 	for i, def := range s.opt.Tables {
-		names[i] = def.quoted()
+		names[i] = def.Quoted()
 	}
 	role := pg.QuoteIdent(s.conn.Config().User)
 	e.Fix = problem.Do("grant select on %s to %s", strings.Join(names, ", "), role)
@@ -65,7 +56,7 @@ select coalesce(string_agg(c.oid || '/' || coalesce(pg_relation_filenode(c.oid),
 // or dropped meanwhile: the comparison then fails, and is made again.
 func (s *Snapshot) files(ctx context.Context) (files string, err error) {
 	if err := s.conn.QueryRow(ctx, filesSQL, OIDsOf(s.opt.Tables)).Scan(&files); err != nil {
-		return "", describe("check the tables", err)
+		return "", Describe("check the tables", err)
 	}
 	return files, nil
 }
@@ -76,16 +67,7 @@ func (s *Snapshot) checkCapacity(ctx context.Context) error {
 	if s.opt.Existing || s.opt.NoSlot {
 		return CheckCapacity(ctx, s.conn)
 	}
-	var used, limit int
-	if err := s.conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit); err != nil {
-		return describe("count slots", err)
-	}
-	if used+2 <= limit {
-		return nil
-	}
-	e := noFreeSlot(used, limit)
-	e.Text = fmt.Sprintf("a snapshot needs two free replication slots, one of them temporarily: %d of %d are used (max_replication_slots)", used, limit)
-	return e
+	return CheckSnapshotCapacity(ctx, s.conn)
 }
 
 // selectRows returns the query for all columns of the rows, or of the user's own query if the table has one.
@@ -102,26 +84,21 @@ func selectRows(rows rowSet) string {
 	return "select " + strings.Join(columns, ", ") + " from " + from
 }
 
-// from names the table as a query has to: what inherits from it is another table.
-func (d *Definition) from() string {
+// fromClause names the table as a query has to: what inherits from it is another table.
+func fromClause(d *Definition) string {
 	if d.Partitioned {
-		return d.quoted()
+		return d.Quoted()
 	}
-	return "only " + d.quoted()
-}
-
-// hasColumn reports whether the table has a column of that name.
-func (d *Definition) hasColumn(name string) bool {
-	return slices.ContainsFunc(d.Columns, func(c Column) bool { return c.Name == name })
+	return "only " + d.Quoted()
 }
 
 // isExpression reports whether a configured order is SQL, and not just the name of a column.
-func (d *Definition) isExpression(order string) bool { return order != "" && !d.hasColumn(order) }
+func isExpression(d *Definition, order string) bool { return order != "" && !d.HasColumn(order) }
 
 // PassCopies leaves rows out of what a Snapshot and a Cursor read of the table, where another table has them,
 // too: one that had its name before, and whose rows an operator has copied. They are the same events. id is the
 // column with the id of the event; empty: nothing tells.
-func (d *Definition) PassCopies(ctx context.Context, conn *pgx.Conn, older *Definition, id string) error {
+func PassCopies(ctx context.Context, conn *pgx.Conn, d, older *Definition, id string) error {
 	has := func(name string) int {
 		return slices.IndexFunc(d.Columns, func(c Column) bool {
 			return c.Name == name && slices.ContainsFunc(older.Columns, func(o Column) bool { return o.Name == name && o.TypeOID == c.TypeOID })
@@ -144,8 +121,8 @@ func (d *Definition) PassCopies(ctx context.Context, conn *pgx.Conn, older *Defi
 		}
 	}
 	id = pg.QuoteIdent(id)
-	d.uncopied = append(d.uncopied, fmt.Sprintf("not exists (select from %s walpost_older where walpost_older.%s = %s.%s and row(%s)::record operator(pg_catalog.*=) row(%s)::record)",
-		older.from(), id, pg.QuoteIdent(d.Name), id, strings.Join(theirs, ", "), strings.Join(ours, ", ")))
+	d.Uncopied = append(d.Uncopied, fmt.Sprintf("not exists (select from %s walpost_older where walpost_older.%s = %s.%s and row(%s)::record operator(pg_catalog.*=) row(%s)::record)",
+		fromClause(older), id, pg.QuoteIdent(d.Name), id, strings.Join(theirs, ", "), strings.Join(ours, ", ")))
 	return nil
 }
 
@@ -167,5 +144,10 @@ func (s *Snapshot) Alike(ctx context.Context, publication string, tables []*Defi
 }
 
 func alike(ctx context.Context, conn *pgx.Conn, publication string, tables []*Definition) ([]Table, error) {
-	return queryAll[Table](ctx, conn, "check for tables that resemble the outbox", fmt.Sprintf(alikeSQL, pg.PublishedTables(conn)), publication, OIDsOf(tables))
+	return QueryAll[Table](ctx, conn, "check for tables that resemble the outbox", fmt.Sprintf(alikeSQL, pg.PublishedTables(conn)), publication, OIDsOf(tables))
+}
+
+// Replaced is ReplacedSince as the snapshot sees it.
+func (s *Snapshot) Replaced(ctx context.Context, mark string, tables []*Definition) ([]Table, error) {
+	return ReplacedSince(ctx, s.conn, mark, tables)
 }

@@ -57,14 +57,6 @@ func (s *Snapshot) rows(t *testing.T, i int) (list []string) {
 	return list
 }
 
-func value[T any](t *testing.T, conn *pgx.Conn, sql string) (v T) {
-	t.Helper()
-	if err := conn.QueryRow(t.Context(), sql).Scan(&v); err != nil {
-		t.Fatalf("%s: %v", sql, err)
-	}
-	return v
-}
-
 // TestRowsThatCannotBeRead: one that is too large, or that PostgreSQL cannot print, comes without
 // its long values, and those after it come.
 func TestRowsThatCannotBeRead(t *testing.T) {
@@ -296,7 +288,7 @@ func TestCopiesOfRows(t *testing.T) {
 			must.OK(t, err)
 			defs = append(defs, def)
 		}
-		must.OK(t, defs[1].PassCopies(t.Context(), conn, defs[0], "id"))
+		must.OK(t, PassCopies(t.Context(), conn, defs[1], defs[0], "id"))
 		c, err := OpenCursor(t.Context(), conn, defs[1], Selection{})
 		must.OK(t, err)
 		got := c.ids(t, 10)

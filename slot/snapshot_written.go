@@ -23,7 +23,7 @@ func (s *Snapshot) Above(ctx context.Context, table string) (string, error) {
 		return "", nil
 	}
 	if err != nil {
-		return "", describe("look up the parent table of "+table, err)
+		return "", Describe("look up the parent table of "+table, err)
 	}
 	return above.String(), nil
 }
@@ -68,7 +68,7 @@ func (s *Snapshot) Written(ctx context.Context, oid, name string, asked bool) (w
 		return false, false, nil
 	}
 	if err != nil {
-		return false, false, describe("check for rows of "+name, err)
+		return false, false, Describe("check for rows of "+name, err)
 	}
 	return written, true, nil
 }

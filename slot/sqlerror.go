@@ -14,9 +14,9 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// describe says what a statement on an ordinary connection failed at. Only an
+// Describe says what a statement on an ordinary connection failed at. Only an
 // *Error is a definite answer; a *pg.Error says that there is none now.
-func describe(doing string, err error) error {
+func Describe(doing string, err error) error {
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
 		if pg.IsPluginRefused(err) {
 			return &Error{Kind: ErrServer, Text: doing, SQLState: pe.Code, Err: err, Fix: pg.Describe(err).Remedy()}
@@ -30,21 +30,25 @@ func describe(doing string, err error) error {
 	return &pg.Error{Text: doing + ": " + d.Text, Fix: d.Remedy(), Err: err}
 }
 
-// queryAll returns the rows of a query, with the columns in the order of T's fields. doing is that of describe.
-func queryAll[T any](ctx context.Context, conn *pgx.Conn, doing, sql string, args ...any) ([]T, error) {
+// QueryAll returns the rows of a query, with the columns in the order of T's fields. doing is that of Describe.
+func QueryAll[T any](ctx context.Context, conn *pgx.Conn, doing, sql string, args ...any) ([]T, error) {
 	rows, _ := conn.Query(ctx, sql, args...) // CollectRows returns the error
 	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[T])
 	if err != nil {
-		return nil, describe(doing, err)
+		return nil, Describe(doing, err)
 	}
 	return list, nil
 }
 
 var deniedHint = problem.Do("grant walpost's role the privilege named in the error; %q grants the privileges that the relay needs", walpost.InitGrantRelay)
 
-// protocolError is for a message that no PostgreSQL sends.
-func protocolError(text string) *Error {
-	return &Error{Kind: ErrProtocol, Text: text, HintText: "check that no proxy alters the replication connection; if there is none, report a bug and include the PostgreSQL version"}
-}
-
 func quote(s string) string { return strconv.Quote(s) }
+
+// DescribeOnSlot is Describe for a statement that needs the slot for itself.
+func DescribeOnSlot(name, doing string, err error) error {
+	if pg.SQLState(err) == pgerrcode.ObjectInUse {
+		return &Error{Kind: ErrInUse, Text: "slot " + strconv.Quote(name) + " is in use", SQLState: pgerrcode.ObjectInUse, Err: err,
+			HintText: "stop the program that streams from it"}
+	}
+	return Describe(doing, err)
+}

@@ -100,7 +100,7 @@ func (s *OnStandby) look(ctx context.Context, cfg *pgx.ConnConfig, application s
 	}
 	var copies bool
 	if err := conn.QueryRow(ctx, `select coalesce(current_setting('sync_replication_slots', true), 'off') = 'on'`).Scan(&copies); err != nil {
-		return describe("check whether the standby synchronizes slots", err)
+		return Describe("check whether the standby synchronizes slots", err)
 	}
 	s.judge(there, primary, copies, drop)
 	return nil

@@ -167,7 +167,7 @@ func Open(ctx context.Context, opt StreamOptions) (*Stream, error) {
 	if opt.OnFree != nil {
 		opt.OnFree()
 	}
-	if opt.Expected.elsewhere(info) {
+	if opt.Expected.IsElsewhere(info.SystemID) {
 		s.opt.Expected = nil // Begin decides about that
 	}
 	conf := pg.ReplicationConfig(opt.Config, opt.Application)
@@ -283,7 +283,7 @@ func (s *Stream) recheckSlot(ctx context.Context, side *pgx.Conn) error {
 	b.Add(recheckSQL, []any{s.opt.Slot}, []any{&active, &confirmed, &current}, nil)
 	addSnapshotQuery(&b, s.opt, &held)
 	if err := b.Inquire(ctx, side); err != nil {
-		return describe("read the slot's position", err)
+		return Describe("read the slot's position", err)
 	}
 	if err := cmp.Or(s.checkWalSender(active), held); err != nil {
 		return err

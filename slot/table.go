@@ -50,7 +50,8 @@ func ParseTable(s string) (Table, error) {
 // ParseTable reads it back.
 func (t Table) String() string { return pg.QuoteIfNeeded(t.Schema) + "." + pg.QuoteIfNeeded(t.Name) }
 
-func (t Table) quoted() string { return pg.QuoteQualified(t.Schema, t.Name) }
+// Quoted returns schema.table for SQL.
+func (t Table) Quoted() string { return pg.QuoteQualified(t.Schema, t.Name) }
 
 // Column of a table in the catalogue.
 type Column struct {
@@ -77,7 +78,8 @@ type Definition struct {
 	// TimeZone is the zone in which a timestamp column without one dates a row. Empty: unknown; see LacksZone.
 	TimeZone string
 
-	uncopied []string // conditions, see PassCopies and PassEmptied
+	// Uncopied are the SQL conditions that tablescan adds to leave out copies of other tables' rows.
+	Uncopied []string
 }
 
 // PublishedAs returns the name under which the table's rows were published: Was if it is set, else the current name.
@@ -121,7 +123,7 @@ func NameNow(ctx context.Context, conn *pgx.Conn, t Table) (now Table, err error
 		return Table{}, nil // no checkpoint, or no right to read it
 	}
 	if err != nil {
-		return Table{}, describe("look up table "+t.String(), err)
+		return Table{}, Describe("look up table "+t.String(), err)
 	}
 	return now, nil
 }
@@ -158,7 +160,7 @@ func (d *Definition) Check(fits func(*Definition) error) error {
 		return &Error{
 			Kind:     ErrTable,
 			Text:     "table " + d.String() + " is unlogged or temporary: its changes never reach the WAL",
-			HintText: "alter table " + d.quoted() + " set logged",
+			HintText: "alter table " + d.Quoted() + " set logged",
 		}
 	}
 	if fits == nil {

@@ -124,8 +124,8 @@ func (p *Publication) readHistory(ctx context.Context, conn *pgx.Conn, all table
 
 // firstRowsPublished reports whether the transaction that created and published a table wrote no row in between.
 func firstRowsPublished(ctx context.Context, conn *pgx.Conn, t *PublishedTable, h tableHistory) (published bool, err error) {
-	if err = checkSelected(ctx, conn, t.Table); err == nil {
-		err = pg.Work{Table: t.quoted(), Policies: true}.Check(ctx, conn)
+	if err = CheckSelected(ctx, conn, t.Table); err == nil {
+		err = pg.Work{Table: t.Quoted(), Policies: true}.Check(ctx, conn)
 	}
 	if pg.IsNotPlain(err) {
 		return false, nil // as where it cannot be read
@@ -134,7 +134,7 @@ func firstRowsPublished(ctx context.Context, conn *pgx.Conn, t *PublishedTable, 
 	}
 	// Inquire gets the statement without the table's name, which may contain anything.
 	complete, err := pg.Inquire(ctx, conn, firstRowsSQL, func(sql string) error {
-		return conn.QueryRow(ctx, fmt.Sprintf(sql, t.quoted()), int64(t.OID), h.CreatedAt, h.AddedAt).Scan(&published)
+		return conn.QueryRow(ctx, fmt.Sprintf(sql, t.Quoted()), int64(t.OID), h.CreatedAt, h.AddedAt).Scan(&published)
 	})
 	return published && complete, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -77,7 +78,19 @@ func PeekChanges(ctx context.Context, conn *pgx.Conn, opt ChangesOptions) (list 
 		return nil, false, nil
 	}
 	if err != nil {
-		return nil, false, describeOnSlot(opt.Slot, "preview what slot "+quote(opt.Slot)+" will send", err)
+		return nil, false, DescribeOnSlot(opt.Slot, "preview what slot "+strconv.Quote(opt.Slot)+" will send", err)
 	}
 	return list, true, nil
+}
+
+// Unprintable says that the server has refused to print a value. It is too long: in the text of JSON a
+// control character takes six times its room, and a number up to 9,000 times. Or the database has another
+// encoding than UTF-8, and the value has a character that UTF-8 lacks.
+func Unprintable(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (tooLong(e) || e.Code == pgerrcode.UntranslatableCharacter)
+}
+
+func tooLong(e *pgconn.PgError) bool {
+	return e.Code == pgerrcode.ProgramLimitExceeded || e.Code == "XX000" && strings.HasPrefix(e.Message, "invalid memory alloc request size")
 }

@@ -17,41 +17,29 @@ import (
 // the server fills with its clock, or the time of the commit. It applies def.TimeZone.
 func WrittenAt(ctx context.Context, conn *pgx.Conn, def *Definition, column string) (string, error) {
 	if column != "" {
-		return def.timeSQL(column), nil
+		return timeSQL(def, column), nil
 	}
 	k, err := lookKeys(ctx, conn, def)
 	switch {
 	case err != nil:
 		return "", err
 	case k.rowTime != "":
-		return def.timeSQL(k.rowTime), nil
+		return timeSQL(def, k.rowTime), nil
 	case k.tracked:
 		return "pg_xact_commit_timestamp(xmin)", nil
 	}
 	return "", &Error{
 		Kind: ErrTable, Text: "cannot determine when the rows of " + def.String() + " were written",
-		HintText: "name a column of type timestamptz with --time-column; the table has " + def.names(),
+		HintText: "name a column of type timestamptz with --time-column; the table has " + columnNames(def),
 	}
 }
 
 // timeSQL returns a column as SQL, in the table's time zone if it has none of its own.
-func (d *Definition) timeSQL(column string) string {
-	if d.TimeZone != "" && d.TimeZone != "UTC" && d.isTimestamp(pg.QuoteIdent(column)) {
+func timeSQL(d *Definition, column string) string {
+	if d.TimeZone != "" && d.TimeZone != "UTC" && d.IsTimestamp(pg.QuoteIdent(column)) {
 		return pg.InZone(column, d.TimeZone)
 	}
 	return pg.QuoteIdent(column)
-}
-
-// LacksZone reports whether a result of WrittenAt is a column whose time zone neither its type nor TimeZone gives.
-func (d *Definition) LacksZone(written string) bool {
-	return d.TimeZone == "" && d.isTimestamp(written)
-}
-
-// isTimestamp reports whether a quoted name is that of a column of type timestamp without time zone.
-func (d *Definition) isTimestamp(quoted string) bool {
-	return slices.ContainsFunc(slices.Concat(d.Columns, d.Generated), func(c Column) bool {
-		return pg.QuoteIdent(c.Name) == quoted && cmp.Or(c.BaseOID, c.TypeOID) == pgtype.TimestampOID
-	})
 }
 
 // WrittenIn is WrittenAt without the time of the commit, which is a new one where the table was written
@@ -66,7 +54,7 @@ func WrittenIn(ctx context.Context, conn *pgx.Conn, def *Definition, column stri
 	}
 	return "", &Error{
 		Kind: ErrTable, Text: "no column records when the rows of " + def.String() + " were written",
-		HintText: "name a timestamp column in retention.time_column; the table has " + def.names(),
+		HintText: "name a timestamp column in retention.time_column; the table has " + columnNames(def),
 	}
 }
 

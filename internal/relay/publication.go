@@ -336,7 +336,7 @@ func (p *publication) mark() string {
 		return p.uncompared
 	}
 	return p.markText.get(descriptionKey{p.expected, good, len(p.unpublished), p.completeBefore}, func() string {
-		return p.remembered().MarkAt(good)
+		return p.remembered().MarkAt(good.Looked())
 	})
 }
 

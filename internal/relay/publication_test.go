@@ -36,7 +36,7 @@ func TestI9NewTableHidesNoChange(t *testing.T) {
 		now := &slot.Published{Publication: slot.Publication{Name: "p", OID: 2}, Tables: []slot.PublishedTable{publishedTable(11, "a"), publishedTable(12, "b")}}
 		r.publication.compareCatalog(now, &resume{
 			term: r.current(), found: slot.Found{SystemID: "7000", WALEnd: 0x900},
-			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, PublishedBefore: "690", Publication: before.MarkAt(looked)},
+			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, PublishedBefore: "690", Publication: before.MarkAt(looked.Looked())},
 		})
 		gaps := r.gaps.Open()
 		if len(gaps) != 2 {
@@ -86,7 +86,7 @@ func TestAdoptedTableIsNoGap(t *testing.T) {
 		})}
 		r.publication.compareCatalog(now, &resume{
 			term: r.current(), found: slot.Found{SystemID: "7000", WALEnd: 0x900},
-			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, Publication: before.MarkAt(&slot.Info{CurrentLSN: 0x200, OldestXID: "690", NextXID: "700"})},
+			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, Publication: before.MarkAt(&slot.Looked{LSN: 0x200, OldestXID: "690", NextXID: "700"})},
 		})
 		if gaps := r.gaps.Open(); (len(gaps) == 0) != adopts {
 			t.Errorf("with a connector %v: gaps %+v", adopts, gaps)

@@ -37,7 +37,7 @@ func TestI9SelectedTableWithEarlierRows(t *testing.T) {
 	b.Made = 700
 	mark := func(oldestXID, completeBefore string) string {
 		p := slot.Published{Publication: slot.Publication{Name: "p"}, Tables: []slot.PublishedTable{a}, CompleteBefore: completeBefore}
-		return p.MarkAt(&slot.Info{OldestXID: oldestXID, NextXID: oldestXID})
+		return p.MarkAt(&slot.Looked{OldestXID: oldestXID, NextXID: oldestXID})
 	}
 	for name, c := range map[string]struct {
 		mark      string

@@ -40,7 +40,7 @@ func OwnMark(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []s
 	if !c.Known() || c.Began == 0 {
 		return "", nil
 	}
-	return new(slot.Published).MarkAt(&slot.Info{CurrentLSN: c.Began, OldestXID: c.PublishedBefore}), nil
+	return new(slot.Published).MarkAt(&slot.Looked{LSN: c.Began, OldestXID: c.PublishedBefore}), nil
 }
 
 // ForgottenSource is for a command that finds no slot. It is an error if a cursor has the slot's name and the

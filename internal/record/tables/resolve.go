@@ -222,7 +222,7 @@ func (o *Outbox) skipCopies(ctx context.Context, conn *pgx.Conn, set Set) error 
 	generations := make(map[slot.Table][]*slot.Definition)
 	for _, t := range set.In(Replaced, Current) {
 		for _, older := range generations[t.Name] {
-			if err := t.Definition.PassCopies(ctx, conn, older, o.IDColumn(rowchange.RelationOf(t.Definition))); err != nil {
+			if err := slot.PassCopies(ctx, conn, t.Definition, older, o.IDColumn(rowchange.RelationOf(t.Definition))); err != nil {
 				return err
 			}
 		}
