@@ -122,7 +122,7 @@ func NotePublication(ctx context.Context, conn *pgx.Conn, slot, publication stri
 	return ignoreNoStore(bind("saveFirstPublication", args{"slot": slot, "mark": publication}).exec(ctx, conn))
 }
 
-// NoteUnpublished appends a JSON list to the fingerprint's slot.Published.Unpublished. It needs no claim.
+// NoteUnpublished appends a JSON list to the fingerprint's catalog.Published.Unpublished. It needs no claim.
 func (s *Store) NoteUnpublished(ctx context.Context, list []byte) error {
 	return s.do(ctx, "record a table that is not published", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.bind("addUnpublishedTables", args{"list": string(list)}).exec(ctx, conn)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Begin decides where a session begins. The server does not help: it accepts any
@@ -31,7 +32,7 @@ type Found struct {
 	Synced   bool          // the slot came to this server by synchronization (17 and later)
 	Info     *Info         // what was read before the publication was looked at
 	// Published is the publication with the outbox tables.
-	Published *Published
+	Published *catalog.Published
 	// Ended tells where an older timeline ended; ok is false where this server's does
 	// not descend from it.
 	Ended func(timeline int32) (end pglogrepl.LSN, ok bool, err error)
@@ -59,7 +60,7 @@ func FoundOn(ctx context.Context, conn *pgx.Conn, info *Info, timeline int32) Fo
 
 func started(ctx context.Context, conn *pgx.Conn, since time.Time) (is bool, err error) {
 	if err = pg.InquireRow(ctx, conn, `select coalesce(pg_postmaster_start_time() > $1, true)`, since).Scan(&is); err != nil {
-		return false, Describe("read the server's start time", err)
+		return false, catalog.Describe("read the server's start time", err)
 	}
 	return is, nil
 }
@@ -98,7 +99,7 @@ func Used(ctx context.Context, conn *pgx.Conn, name string) (is bool, err error)
 		var version int
 		complete, err := pg.Inquire(ctx, conn, usedSQL, func(sql string) error { return conn.QueryRow(ctx, sql, name).Scan(&is, &version) })
 		if err != nil {
-			return false, Describe("read the slot's statistics", err)
+			return false, catalog.Describe("read the slot's statistics", err)
 		}
 		if !complete {
 			return true, nil
@@ -124,7 +125,7 @@ func unused(ctx context.Context, conn *pgx.Conn, info *Info, since time.Time) (i
 		}
 	}
 	if err = pg.InquireRow(ctx, conn, unusedSQL, info.Name, since).Scan(&is); err != nil {
-		return false, Describe("read the slot's statistics", err)
+		return false, catalog.Describe("read the slot's statistics", err)
 	}
 	return is, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 var slotName = regexp.MustCompile(`^[a-z0-9_]{1,63}$`)
@@ -16,8 +17,8 @@ func CheckName(name string) error {
 	if slotName.MatchString(name) {
 		return nil
 	}
-	return &Error{
-		Kind:     ErrUnfit,
+	return &catalog.Error{
+		Kind:     catalog.ErrUnfit,
 		Text:     strconv.Quote(name) + " is not a valid slot name",
 		HintText: "use at most 63 lowercase letters, digits and underscores",
 	}
@@ -30,7 +31,7 @@ func CheckSlot(info *Info, database string) error {
 		return notFound(info.Name, nil)
 	}
 	unfit := func(text string, hint *problem.Remedy) error {
-		return &Error{Kind: ErrUnfit, Text: "slot " + strconv.Quote(info.Name) + " " + text, Fix: hint}
+		return &catalog.Error{Kind: catalog.ErrUnfit, Text: "slot " + strconv.Quote(info.Name) + " " + text, Fix: hint}
 	}
 	const another = "choose another name with --slot; to remove an unused slot, see docs/operator-commands.md#drain-and-drop"
 	switch {
@@ -54,7 +55,7 @@ func CheckSlot(info *Info, database string) error {
 	case info.WALStatus == "lost" || info.InvalidationCause != "":
 		return lostSlot(info)
 	case info.BeyondWAL:
-		return &Error{
+		return &catalog.Error{
 			Kind: ErrLost,
 			Text: fmt.Sprintf("slot %q is lost: it is at %s, and the WAL of this server ends at %s. The server was restored or promoted with a slot that is newer than its data, "+
 				"and events committed up to the slot's position will not come from it", info.Name, info.position(), info.CurrentLSN),
@@ -65,7 +66,7 @@ func CheckSlot(info *Info, database string) error {
 }
 
 // lostSlot names cause, range and hint of an invalidated slot.
-func lostSlot(info *Info) *Error {
+func lostSlot(info *Info) *catalog.Error {
 	cause, hint := info.InvalidationCause, recoverHint
 	switch cause {
 	case "", "wal_removed":
@@ -84,7 +85,7 @@ func lostSlot(info *Info) *Error {
 	if info.ConfirmedFlushLSN != nil {
 		from = info.ConfirmedFlushLSN.String()
 	}
-	return &Error{
+	return &catalog.Error{
 		Kind: ErrLost,
 		Text: fmt.Sprintf("slot %q is lost, because %s: events committed after %s (the WAL is at %s now) will not come from it",
 			info.Name, cause, from, info.CurrentLSN),

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // typedError turns a server's refusal into an *Error that names what to do. Errors
@@ -35,7 +36,7 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		return notFound(slot, pe)
 	case pe.Code == pgerrcode.UndefinedFile:
 		// The slot came from a copy of the data directory that is older than the WAL.
-		return &Error{
+		return &catalog.Error{
 			Kind: ErrLost, SQLState: pe.Code, Err: pe,
 			Text: fmt.Sprintf("slot %s needs WAL that has been removed: %s", strconv.Quote(slot), pe.Message),
 			Fix:  problem.Describe("%q recreates the slot and backfills the missing events from the table; preview it with --plan", walpost.Recover),
@@ -44,7 +45,7 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		return publicationGoneAt(s.opt.Publication, pe.Code, pe, pe.Where)
 	case tooLong(pe):
 		what, end := unsent(pe)
-		e := &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, MessageEnd: end, Text: "PostgreSQL cannot send " + what + ": its text form exceeds 1 GB"}
+		e := &catalog.Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, MessageEnd: end, Text: "PostgreSQL cannot send " + what + ": its text form exceeds 1 GB"}
 		if pe.Code == "XX000" {
 			if info, lookErr := s.look(ctx); lookErr == nil && info.runsOut() {
 				e.Text = info.runsOutText()
@@ -54,7 +55,7 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		return e
 	case failsOnRow(pe):
 		what, end := unsent(pe)
-		return &Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, MessageEnd: end, Text: "PostgreSQL cannot send " + what + ": " + pe.Message}
+		return &catalog.Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, MessageEnd: end, Text: "PostgreSQL cannot send " + what + ": " + pe.Message}
 	case unreadable(pe):
 		e := pg.Describe(err)
 		anew := problem.Do("stop the relay, run %q and %q, and start it again", walpost.SlotDropLeaveGap, walpost.Recover)
@@ -76,7 +77,7 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		if lookErr != nil {
 			break
 		}
-		if e, ok := errors.AsType[*Error](CheckSlot(info, s.opt.Config.Database)); ok {
+		if e, ok := errors.AsType[*catalog.Error](CheckSlot(info, s.opt.Config.Database)); ok {
 			e.SQLState = pe.Code
 			return e
 		}
@@ -115,8 +116,8 @@ func unreadable(err error) bool {
 // IsPassing says whether an error of this package goes away by itself. What it
 // does not know does not pass.
 func IsPassing(err error) bool {
-	if e, ok := errors.AsType[*Error](err); ok {
-		return errors.Is(e.Kind, ErrInUse)
+	if e, ok := errors.AsType[*catalog.Error](err); ok {
+		return errors.Is(e.Kind, catalog.ErrInUse)
 	}
 	return errors.Is(err, errServerEnded) || errors.Is(err, ErrClosed) || pg.IsPassing(err)
 }
@@ -132,7 +133,7 @@ func refusedInUse(info *Info, pe *pgconn.PgError) error {
 	if info != nil && info.Active {
 		return heldBy(info)
 	}
-	return &Error{Kind: ErrInUse, SQLState: pe.Code, Text: pe.Message, HintText: inUseHint, Err: pe}
+	return &catalog.Error{Kind: catalog.ErrInUse, SQLState: pe.Code, Text: pe.Message, HintText: inUseHint, Err: pe}
 }
 
 const inUseHint = "another instance is active; this instance takes over when it stops"
@@ -142,7 +143,7 @@ const inUseHint = "another instance is active; this instance takes over when it 
 const Printer = "walpost/to-stdout/"
 
 // OnlyPrinted says that such a relay has the slot; nil: none has.
-func OnlyPrinted(info *Info) *Error {
+func OnlyPrinted(info *Info) *catalog.Error {
 	if !info.Active || info.ActivePID == nil || !strings.HasPrefix(info.HolderApplication, Printer) {
 		return nil
 	}
@@ -150,7 +151,7 @@ func OnlyPrinted(info *Info) *Error {
 	if at == "" {
 		at = "the PostgreSQL host"
 	}
-	return &Error{
+	return &catalog.Error{
 		Kind: ErrOnlyPrinted, SQLState: pgerrcode.ObjectInUse,
 		Text:     fmt.Sprintf("nothing is published to Kafka: a relay with --sink stdout is using slot %q and only prints the events (client on %s, PID %d in PostgreSQL)", info.Name, at, *info.ActivePID),
 		HintText: "stop that relay. Printed events are not confirmed, so the publishing relay then takes the slot and receives all of them",
@@ -158,11 +159,11 @@ func OnlyPrinted(info *Info) *Error {
 }
 
 // Stranger says that a program has the slot that is no walpost; nil: none has, or it gives no name.
-func Stranger(info *Info) *Error {
+func Stranger(info *Info) *catalog.Error {
 	if !info.Active || info.HolderApplication == "" || strings.HasPrefix(info.HolderApplication, "walpost/") {
 		return nil
 	}
-	return &Error{
+	return &catalog.Error{
 		Kind: ErrStranger, SQLState: pgerrcode.ObjectInUse,
 		Text: "walpost publishes nothing: another program is using slot " + strconv.Quote(info.Name) + ". It is active" + holder(info),
 		Fix: problem.Do("stop that program: walpost never receives the events that it confirms").
@@ -171,7 +172,7 @@ func Stranger(info *Info) *Error {
 }
 
 // heldBy is the refusal of a slot that is active.
-func heldBy(info *Info) *Error {
+func heldBy(info *Info) *catalog.Error {
 	if e := OnlyPrinted(info); e != nil {
 		return e
 	}
@@ -179,8 +180,8 @@ func heldBy(info *Info) *Error {
 		return e
 	}
 	if info.ConfirmedFlushLSN == nil { // PostgreSQL sets it when the slot is made
-		e := &Error{
-			Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "nothing is published yet: slot " + strconv.Quote(info.Name) + " is being created" + holder(info),
+		e := &catalog.Error{
+			Kind: catalog.ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "nothing is published yet: slot " + strconv.Quote(info.Name) + " is being created" + holder(info),
 			HintText: "PostgreSQL waits for open transactions before it creates a slot; the relay continues when they finish",
 		}
 		if p := cmp.Or(info.RestartPinner, info.Unaged); p != nil {
@@ -188,7 +189,7 @@ func heldBy(info *Info) *Error {
 		}
 		return e
 	}
-	return &Error{Kind: ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + strconv.Quote(info.Name) + " is active" + holder(info), HintText: inUseHint}
+	return &catalog.Error{Kind: catalog.ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + strconv.Quote(info.Name) + " is active" + holder(info), HintText: inUseHint}
 }
 
 // holder names the session that has the slot.
@@ -216,8 +217,8 @@ func (s *Stream) look(ctx context.Context) (*Info, error) {
 	return Inspect(ctx, conn, s.opt.Slot)
 }
 
-func notFound(slot string, cause error) *Error {
-	return &Error{
+func notFound(slot string, cause error) *catalog.Error {
+	return &catalog.Error{
 		Kind: ErrNotFound, SQLState: pgerrcode.UndefinedObject, Err: cause,
 		Text: fmt.Sprintf("slot %q does not exist", slot),
 		Fix: problem.Describe("for a first setup, run %q", walpost.Init).
@@ -230,7 +231,7 @@ func notFound(slot string, cause error) *Error {
 // can publish them from a table.
 func WithoutTable(err error) error {
 	const lost = "unsent logical messages cannot be backfilled, so the application must write them again"
-	e, ok := errors.AsType[*Error](err)
+	e, ok := errors.AsType[*catalog.Error](err)
 	switch {
 	case !ok:
 	case e.Kind == ErrLost:
@@ -248,8 +249,8 @@ func WithoutTable(err error) error {
 // isSkipping says that the server cannot decode, or leaves out, rows that were written
 // when the publication did not exist, whatever it is now.
 func isSkipping(err error) bool {
-	e, ok := errors.AsType[*Error](err)
-	return ok && e.Kind == ErrPublication && e.SQLState != ""
+	e, ok := errors.AsType[*catalog.Error](err)
+	return ok && e.Kind == catalog.ErrPublication && e.SQLState != ""
 }
 
 // changePosition is how the server writes the position of a change. The text around it is in the server's language.
@@ -257,7 +258,7 @@ var changePosition = regexp.MustCompile(`\b[0-9A-F]{1,8}/[0-9A-F]{1,8}\b`)
 
 // publicationGoneAt is publicationGone with the change that could not be decoded. where is the context of the server's
 // message, which ends with it.
-func publicationGoneAt(publication, code string, cause error, where string) *Error {
+func publicationGoneAt(publication, code string, cause error, where string) *catalog.Error {
 	e := publicationGone(publication, code, cause)
 	if found := changePosition.FindAllString(where, -1); len(found) > 0 {
 		e.At, _ = pglogrepl.ParseLSN(found[len(found)-1])
@@ -265,9 +266,9 @@ func publicationGoneAt(publication, code string, cause error, where string) *Err
 	return e
 }
 
-func publicationGone(publication, code string, cause error) *Error {
-	return &Error{
-		Kind: ErrPublication, SQLState: code, Err: cause,
+func publicationGone(publication, code string, cause error) *catalog.Error {
+	return &catalog.Error{
+		Kind: catalog.ErrPublication, SQLState: code, Err: cause,
 		Text: fmt.Sprintf("publication %q did not exist at this point of the WAL", publication),
 		Fix: problem.If("the publication is missing",
 			"run %q to create it; the relay then skips that part of the WAL and backfills it from the table", walpost.Init).

@@ -12,20 +12,22 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/internal/slottest"
 )
 
 // TestAnotherLanguage: what a server says of its slots and publications is
 // understood whatever its lc_messages is.
 func TestAnotherLanguage(t *testing.T) {
 	t.Parallel()
-	srv := startServer(t, 0, map[string]string{"max_slot_wal_keep_size": "1MB"})
-	conn := database(t, srv, "app")
-	exec(t, database(t, srv, "other"), "select pg_create_logical_replication_slot('elsewhere', 'pgoutput')")
-	exec(t, conn, "select pg_create_logical_replication_slot('gone', 'pgoutput')")
+	srv := slottest.StartServer(t, 0, map[string]string{"max_slot_wal_keep_size": "1MB"})
+	conn := slottest.Database(t, srv, "app")
+	slottest.Exec(t, slottest.Database(t, srv, "other"), "select pg_create_logical_replication_slot('elsewhere', 'pgoutput')")
+	slottest.Exec(t, conn, "select pg_create_logical_replication_slot('gone', 'pgoutput')")
 	for range 3 {
-		exec(t, conn, "select pg_logical_emit_message(false, 'x', 'x')", "select pg_switch_wal()")
+		slottest.Exec(t, conn, "select pg_logical_emit_message(false, 'x', 'x')", "select pg_switch_wal()")
 	}
-	exec(t, conn, "checkpoint", "select pg_create_logical_replication_slot('fine', 'pgoutput')")
+	slottest.Exec(t, conn, "checkpoint", "select pg_create_logical_replication_slot('fine', 'pgoutput')")
 	cfg, err := pg.ParseDSN(srv.DSN("app"))
 	must.OK(t, err)
 	for name, tc := range map[string]struct {
@@ -33,18 +35,18 @@ func TestAnotherLanguage(t *testing.T) {
 		kind                         error // nil: not an *Error of this package
 	}{
 		"no slot":               {"s", "42704", "ReplicationSlotAcquire", "Replikations-Slot »s« existiert nicht", ErrNotFound},
-		"no publication":        {"fine", "42704", "get_publication_oid", "Publikation »pub« existiert nicht", ErrPublication},
+		"no publication":        {"fine", "42704", "get_publication_oid", "Publikation »pub« existiert nicht", catalog.ErrPublication},
 		"lost":                  {"gone", "55000", "StartLogicalReplication", "kann nicht aus logischem Replikations-Slot »gone« lesen", ErrLost},
-		"of another database":   {"elsewhere", "55000", "CreateDecodingContext", "Replikations-Slot »elsewhere« wurde nicht in dieser Datenbank erzeugt", ErrUnfit},
+		"of another database":   {"elsewhere", "55000", "CreateDecodingContext", "Replikations-Slot »elsewhere« wurde nicht in dieser Datenbank erzeugt", catalog.ErrUnfit},
 		"dropped meanwhile":     {"s", "55000", "CreateDecodingContext", "…", ErrNotFound},
 		"nothing wrong with it": {"fine", "55000", "CreateDecodingContext", "…", nil},
 	} {
 		s := &Stream{opt: StreamOptions{Config: cfg, Slot: tc.slot, Publication: "pub"}}
 		refusal := &pgconn.PgError{Severity: "FEHLER", SeverityUnlocalized: "ERROR", Code: tc.code, Message: tc.message, Routine: tc.routine}
 		err := s.typedError(t.Context(), refusal)
-		e, ok := errors.AsType[*Error](err)
+		e, ok := errors.AsType[*catalog.Error](err)
 		if ok != (tc.kind != nil) || ok && (!errors.Is(e, tc.kind) || e.Hint() == "" || e.SQLState == "") {
-			t.Errorf("%s: %s", name, twoLines(err))
+			t.Errorf("%s: %s", name, slottest.TwoLines(err))
 		}
 		if IsPassing(err) {
 			t.Errorf("%s passes", name)
@@ -57,7 +59,7 @@ func TestPgpoolIsNotTakenForDamagedWAL(t *testing.T) {
 	for file, pooler := range map[string]bool{"pool_stream.c": true, "logical.c": false} {
 		err := (&Stream{}).typedError(t.Context(), &pgconn.PgError{Code: "XX000", Message: "unable to read data", File: file})
 		if direct := pg.Describe(err).Fix == pg.UseDirectEndpoint; direct != pooler {
-			t.Errorf("%s: %s", file, twoLines(err))
+			t.Errorf("%s: %s", file, slottest.TwoLines(err))
 		}
 	}
 }
@@ -91,7 +93,7 @@ func TestNoticeOfAMissingPublication(t *testing.T) {
 		`hint: if the publication is missing, run "walpost init" to create it; the relay then skips that part of the WAL and backfills it from the table. ` +
 		`If it exists, or the error persists, stop the relay, run "walpost slot advance --leave-gap", start it again, ` +
 		`and backfill with "walpost recover"`
-	if got := twoLines(err); got != want || !errors.Is(err, ErrPublication) {
+	if got := slottest.TwoLines(err); got != want || !errors.Is(err, catalog.ErrPublication) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
@@ -102,8 +104,8 @@ func TestSlotOfAnotherProgram(t *testing.T) {
 	pid := int32(7)
 	for name, strange := range map[string]bool{"pg_recvlogical": true, "Debezium Streaming": true, "walpost/orders/abc": false, "": false} {
 		err := heldBy(&Info{Name: "orders", Active: true, ActivePID: &pid, HolderApplication: name})
-		if errors.Is(err, ErrStranger) != strange || !errors.Is(err, ErrInUse) || !IsPassing(err) || err.Hint() == "" || !strings.Contains(err.Text, "PID 7") || !strings.Contains(err.Text, name) {
-			t.Errorf("%q: %s", name, twoLines(err))
+		if errors.Is(err, ErrStranger) != strange || !errors.Is(err, catalog.ErrInUse) || !IsPassing(err) || err.Hint() == "" || !strings.Contains(err.Text, "PID 7") || !strings.Contains(err.Text, name) {
+			t.Errorf("%q: %s", name, slottest.TwoLines(err))
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // ConfirmedBefore gives a transaction id: the slot has confirmed everything that older
@@ -26,17 +27,17 @@ func confirmed(ctx context.Context, conn *pgx.Conn, bound, name string, wait tim
 	const doing = "read the slot's confirmed position"
 	var end string
 	if err := conn.QueryRow(ctx, "select "+bound+"(pg_current_snapshot())::text").Scan(&xid); err != nil {
-		return "", Describe(doing, err)
+		return "", catalog.Describe(doing, err)
 	}
 	// Read later: the commits of all transactions that had ended are before it.
 	if err := conn.QueryRow(ctx, "select "+writtenLSN).Scan(&end); err != nil {
-		return "", Describe(doing, err)
+		return "", catalog.Describe(doing, err)
 	}
 	for deadline := time.Now().Add(wait); ; {
 		var reached bool
 		err := conn.QueryRow(ctx, "select coalesce((select confirmed_flush_lsn >= $2::pg_lsn from pg_replication_slots where slot_name = $1), false)", name, end).Scan(&reached)
 		if err != nil {
-			return "", Describe(doing, err)
+			return "", catalog.Describe(doing, err)
 		}
 		if reached {
 			return xid, nil

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const requirementsSQL = `
@@ -31,7 +32,7 @@ func CheckServer(ctx context.Context, conn *pgx.Conn) (version int, err error) {
 	var b pg.Batch
 	check := AddServerCheck(&b, conn)
 	if err := b.Run(ctx, conn); err != nil {
-		return 0, Describe("query the server", err)
+		return 0, catalog.Describe("query the server", err)
 	}
 	if check.Err != nil {
 		return 0, check.Err
@@ -51,7 +52,7 @@ func AddServerCheck(b *pg.Batch, conn *pgx.Conn) *ServerCheck {
 	var name, level string
 	var standby bool
 	b.Add(requirementsSQL, nil, []any{&check.version, &name, &level, &standby}, func() error {
-		conn.PgConn().CustomData()[VersionKey] = check.version
+		conn.PgConn().CustomData()[catalog.VersionKey] = check.version
 		check.Err = judgeServer(check.version, name, level, standby)
 		return nil
 	})
@@ -61,20 +62,20 @@ func AddServerCheck(b *pg.Batch, conn *pgx.Conn) *ServerCheck {
 func judgeServer(version int, name, level string, standby bool) error {
 	switch {
 	case version < oldestVersion:
-		return &Error{
-			Kind:     ErrServer,
+		return &catalog.Error{
+			Kind:     catalog.ErrServer,
 			Text:     "PostgreSQL " + name + " is too old",
 			HintText: "upgrade to 14 or later",
 		}
 	case standby && version < 160000:
-		return &Error{
-			Kind:     ErrServer,
+		return &catalog.Error{
+			Kind:     catalog.ErrServer,
 			Text:     "the server is a standby, and PostgreSQL " + name + " does not support logical decoding on a standby",
 			HintText: "remove target_session_attrs from --dsn and connect to the primary; decoding on a standby needs PostgreSQL 16 or later",
 		}
 	case level != "logical" && (level != "replica" || version < 190000): // from 19 on, a logical slot raises effective_wal_level
-		return &Error{
-			Kind: ErrServer,
+		return &catalog.Error{
+			Kind: catalog.ErrServer,
 			Text: "wal_level is " + strconv.Quote(level) + ", and logical replication needs \"logical\"",
 			Fix: problem.SQL("alter system set wal_level = logical").Warn(", then restart the server").
 				Or("on a managed service, use the provider's parameter instead"),
@@ -90,7 +91,7 @@ func CheckCapacity(ctx context.Context, conn *pgx.Conn) error { return CheckFree
 func CheckFree(ctx context.Context, conn *pgx.Conn, slots int) error {
 	var used, limit int
 	if err := conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit); err != nil {
-		return Describe("count slots", err)
+		return catalog.Describe("count slots", err)
 	}
 	if used+slots <= limit {
 		return nil
@@ -102,9 +103,9 @@ func CheckFree(ctx context.Context, conn *pgx.Conn, slots int) error {
 	return e
 }
 
-func noFreeSlot(used, limit int) *Error {
-	return &Error{
-		Kind:     ErrServer,
+func noFreeSlot(used, limit int) *catalog.Error {
+	return &catalog.Error{
+		Kind:     catalog.ErrServer,
 		Text:     fmt.Sprintf("no replication slot is free: %d of %d are used (max_replication_slots)", used, limit),
 		HintText: moreSlotsHint,
 	}
@@ -158,7 +159,7 @@ func Create(ctx context.Context, conn *pgx.Conn, opt CreateOptions) (pglogrepl.L
 		opt.Wait = DefaultWait
 	}
 	if _, err := conn.Exec(ctx, setTimeoutsSQL, strconv.FormatInt(opt.Wait.Milliseconds(), 10)); err != nil {
-		return 0, Describe("create slot "+strconv.Quote(opt.Name), err)
+		return 0, catalog.Describe("create slot "+strconv.Quote(opt.Name), err)
 	}
 	// Else the server goes on making the slot after a command was interrupted. Some systems do not have this setting.
 	if conn.PgConn().TxStatus() == 'I' {
@@ -175,7 +176,7 @@ func Create(ctx context.Context, conn *pgx.Conn, opt CreateOptions) (pglogrepl.L
 	}
 	at, err := pglogrepl.ParseLSN(lsn)
 	if err != nil {
-		return 0, Describe("create slot "+strconv.Quote(opt.Name), err)
+		return 0, catalog.Describe("create slot "+strconv.Quote(opt.Name), err)
 	}
 	return at, nil
 }
@@ -227,12 +228,12 @@ func DescribeCreation(ctx context.Context, conn *pgx.Conn, opt CreateOptions, er
 	doing := "create slot " + strconv.Quote(opt.Name)
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok || pg.IsPluginRefused(err) {
-		return Describe(doing, err)
+		return catalog.Describe(doing, err)
 	}
-	e := &Error{Kind: ErrServer, Text: doing, SQLState: pe.Code, Err: err}
+	e := &catalog.Error{Kind: catalog.ErrServer, Text: doing, SQLState: pe.Code, Err: err}
 	switch pe.Code {
 	case pgerrcode.InsufficientPrivilege:
-		e.Kind = ErrDenied
+		e.Kind = catalog.ErrDenied
 		e.Fix = problem.Do("alter role %s replication (on a managed service, grant the provider's replication role), or have an administrator run the output of %q",
 			pg.QuoteIdent(conn.Config().User), walpost.InitPrint)
 		if lacking := pg.CheckDefaultRole(ctx, conn); lacking != nil {
@@ -240,7 +241,7 @@ func DescribeCreation(ctx context.Context, conn *pgx.Conn, opt CreateOptions, er
 			e.Fix = lacking.Remedy()
 		}
 	case pgerrcode.DuplicateObject:
-		e.Kind = ErrInUse
+		e.Kind = catalog.ErrInUse
 		e.Fix = problem.Do("another session created the slot at the same time; run the command again")
 	case pgerrcode.ConfigurationLimitExceeded:
 		var used, limit int
@@ -353,8 +354,8 @@ func LogRunning(ctx context.Context, primary *pgx.Conn, done <-chan struct{}) {
 // AsPassing says of a wait for open transactions that was given up that it can be
 // begun again: they end some time.
 func AsPassing(err error) error {
-	if e, ok := errors.AsType[*Error](err); ok && (e.SQLState == pgerrcode.LockNotAvailable || e.SQLState == pgerrcode.QueryCanceled) {
-		e.Kind = ErrInUse
+	if e, ok := errors.AsType[*catalog.Error](err); ok && (e.SQLState == pgerrcode.LockNotAvailable || e.SQLState == pgerrcode.QueryCanceled) {
+		e.Kind = catalog.ErrInUse
 	}
 	return err
 }
@@ -363,7 +364,7 @@ func AsPassing(err error) error {
 func CheckSnapshotCapacity(ctx context.Context, conn *pgx.Conn) error {
 	var used, limit int
 	if err := conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit); err != nil {
-		return Describe("count slots", err)
+		return catalog.Describe("count slots", err)
 	}
 	if used+2 <= limit {
 		return nil

@@ -1,26 +1,18 @@
-// Package slot owns what PostgreSQL keeps for the relay: the publication, the
-// replication slot and the replication session. It is the only user of the
-// replication protocol. It passes messages and rows on, and does not know what they
-// mean.
+// Package slot owns the replication slot and the replication session. It is the only user of the replication protocol,
+// and passes messages on without knowing what they mean. It may import catalog, which checks the tables and their
+// publication, but not tablescan, which reads rows.
 //
 // This package is a part of the relay. Applications that write or consume events need
 // [github.com/walpost/walpost/outbox] instead.
 //
-// Inspect, CheckSlot and CheckPublication say whether slot and publication are
-// what the relay needs, and Monitor goes on asking. Only Create and
-// Snapshot.MakeSlot make a permanent slot: a missing, invalidated or foreign slot is an error that
-// names the gap and the ways out, never a silent re-creation (I6). Stream reads
-// from the slot and confirms to it (I4, I5). Snapshot and Cursor read the rows of
-// outbox tables by SQL: before a first stream, to fill a gap, or for a replay.
+// Inspect and CheckSlot say whether the slot is what the relay needs, and Monitor repeats that check together with the
+// publication's. Only Create and tablescan's Snapshot.MakeSlot create a permanent slot: a missing, invalidated or foreign
+// slot is an error that names the gap and the remedies (I6). Stream reads from the slot and confirms to it (I4, I5).
 // docs/architecture.md has the invariants I1 to I13.
 //
-// The tables are checked by SQL as well as by the stream, because PostgreSQL is
-// silent about a table that left the publication or was created again, and from 18
-// on about a publication that is gone, too.
+// Drop and Advance are for an operator's commands, and for the guard if guard.on_critical is release. Package relay
+// never calls them.
 //
-// Drop and Advance are for commands that an operator gives, and for the guard where the operator
-// has set guard.on_critical to release. Package relay never calls them.
-// The package does not look into pg_roles to find out what its own role may do. Managed
-// servers give rights in ways that do not show there. So it tries, and passes the
-// server's own words on.
+// The package does not look into pg_roles to find out what its own role may do, because managed servers grant
+// privileges in ways that do not show there. It tries, and reports the server's error.
 package slot

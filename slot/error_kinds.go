@@ -3,14 +3,16 @@ package slot
 import (
 	"errors"
 	"fmt"
+
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // The kinds of an *Error that only a slot or its stream can have.
 var (
 	ErrNotFound    = errors.New("slot not found")
-	ErrOnlyPrinted = fmt.Errorf("%w by a relay that only prints", ErrInUse)
-	ErrStranger    = fmt.Errorf("%w by another program", ErrInUse)
-	ErrOwnSender   = fmt.Errorf("%w by this relay's previous session", ErrInUse)
+	ErrOnlyPrinted = fmt.Errorf("%w by a relay that only prints", catalog.ErrInUse)
+	ErrStranger    = fmt.Errorf("%w by another program", catalog.ErrInUse)
+	ErrOwnSender   = fmt.Errorf("%w by this relay's previous session", catalog.ErrInUse)
 	ErrLost        = errors.New("slot lost") // invalidated: WAL it needed is gone
 	ErrForeign     = errors.New("foreign history")
 	ErrProtocol    = errors.New("unexpected replication message")
@@ -20,6 +22,6 @@ var (
 const moreSlotsHint = "raise max_replication_slots and restart the server; to remove an unused slot instead, see docs/operator-commands.md#drain-and-drop"
 
 // protocolError is for a message that no PostgreSQL sends.
-func protocolError(text string) *Error {
-	return &Error{Kind: ErrProtocol, Text: text, HintText: "check that no proxy alters the replication connection; if there is none, report a bug and include the PostgreSQL version"}
+func protocolError(text string) *catalog.Error {
+	return &catalog.Error{Kind: ErrProtocol, Text: text, HintText: "check that no proxy alters the replication connection; if there is none, report a bug and include the PostgreSQL version"}
 }

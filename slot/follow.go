@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Standstill is a standby that stays where it is, though its primary is elsewhere: what is
@@ -98,7 +99,7 @@ func (m *Monitor) follow(ctx context.Context, conn *pgx.Conn, info *Info) error 
 	}
 	s := &Standstill{Since: since, Address: conn.PgConn().Conn().RemoteAddr().String(), At: info.CurrentLSN, Primary: primary}
 	if err := pg.InquireRow(ctx, conn, pausedSQL).Scan(&s.Paused); err != nil {
-		return Describe("check WAL replay on the standby", err)
+		return catalog.Describe("check WAL replay on the standby", err)
 	}
 	info.Standstill = s
 	return nil

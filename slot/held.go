@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // standbyRoutine warns, from 17 on, that a standby of synchronized_standby_slots is away
@@ -64,9 +65,9 @@ func (s *Stream) HeldBack() error {
 	return heldError(s.held.text)
 }
 
-func heldError(text string) *Error {
-	return &Error{
-		Kind: ErrServer, SQLState: pgerrcode.ObjectNotInPrerequisiteState,
+func heldError(text string) *catalog.Error {
+	return &catalog.Error{
+		Kind: catalog.ErrServer, SQLState: pgerrcode.ObjectNotInPrerequisiteState,
 		Text: "PostgreSQL withholds events until every standby in synchronized_standby_slots has received them: " + text,
 		Fix: problem.Do("start that standby or, unless it is a newer primary than this server, " +
 			"remove its slot from synchronized_standby_slots and reload the server").

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // History says which WAL an LSN belongs to: LSNs of two system identifiers, or
@@ -54,7 +55,7 @@ func identified(ctx context.Context, config *pgx.ConnConfig, application string)
 	}
 	if id, err = pglogrepl.IdentifySystem(ctx, conn); err != nil {
 		_ = conn.Close(context.WithoutCancel(ctx))
-		return nil, id, Describe("read the server's timeline", err)
+		return nil, id, catalog.Describe("read the server's timeline", err)
 	}
 	return conn, id, nil
 }
@@ -69,7 +70,7 @@ func timelineEnd(ctx context.Context, conn *pgconn.PgConn, id pglogrepl.Identify
 	}
 	file, err := pglogrepl.TimelineHistory(ctx, conn, id.Timeline)
 	if err != nil {
-		return 0, false, Describe("read the timeline's history", err)
+		return 0, false, catalog.Describe("read the timeline's history", err)
 	}
 	return switchPoint(string(file.Content), timeline)
 }

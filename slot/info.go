@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Info is what pg_replication_slots and its surroundings say of one slot.
@@ -55,8 +57,8 @@ type Info struct {
 
 	// PrimaryLSN is how far the primary of a standby was; zero: not known, or it is one itself.
 	PrimaryLSN pglogrepl.LSN
-	Standstill *Standstill // nil: the standby moves, or has all
-	HeldBack   *Error      // a standby of synchronized_standby_slots lags, so the server sends nothing; only a Monitor sets it
+	Standstill *Standstill    // nil: the standby moves, or has all
+	HeldBack   *catalog.Error // a standby of synchronized_standby_slots lags, so the server sends nothing; only a Monitor sets it
 
 	ServerTime    time.Time
 	ServerVersion int // server_version_num
@@ -79,23 +81,23 @@ type Info struct {
 }
 
 // Looked returns the moment at which the slot was inspected, or nil for a nil Info.
-func (i *Info) Looked() *Looked {
+func (i *Info) Looked() *catalog.Looked {
 	if i == nil {
 		return nil
 	}
-	return &Looked{LSN: i.CurrentLSN, OldestXID: i.OldestXID, NextXID: i.NextXID}
+	return &catalog.Looked{LSN: i.CurrentLSN, OldestXID: i.OldestXID, NextXID: i.NextXID}
 }
 
 // OmitsAttached reports whether the server may omit the rows of an attached partition. It is false for a nil Info.
-func (i *Info) OmitsAttached() bool { return i != nil && OmitsAttached(i.ServerVersion) }
+func (i *Info) OmitsAttached() bool { return i != nil && catalog.OmitsAttached(i.ServerVersion) }
 
 // IdleRisk says that the server gives the slot up when no relay reads it for some time; nil: it does not.
-func (i *Info) IdleRisk() *Error {
+func (i *Info) IdleRisk() *catalog.Error {
 	if i == nil || i.IdleTimeout == "" {
 		return nil
 	}
-	return &Error{
-		Kind:     ErrServer,
+	return &catalog.Error{
+		Kind:     catalog.ErrServer,
 		Text:     "PostgreSQL invalidates the slot if no relay streams from it for " + i.IdleTimeout + " (idle_replication_slot_timeout)",
 		HintText: "set it to 0, or to longer than a relay could ever be stopped or stalled, and reload the server; use max_slot_wal_keep_size to protect the disk",
 	}

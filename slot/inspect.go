@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // oldestVersion is the server_version_num of the oldest server supported.
@@ -102,18 +103,18 @@ func inspectWith(ctx context.Context, conn *pgx.Conn, name string, addQueries fu
 	info.addTransactionQueries(&b, pinnerAge)
 	addQueries(&b)
 	if err := b.Inquire(ctx, conn); err != nil {
-		return nil, Describe("query the server", err)
+		return nil, catalog.Describe("query the server", err)
 	}
-	conn.PgConn().CustomData()[VersionKey] = info.ServerVersion
+	conn.PgConn().CustomData()[catalog.VersionKey] = info.ServerVersion
 	if !info.InRecovery && !info.Active && info.position() > info.CurrentLSN {
 		// CurrentLSN was read before the slot, which may have moved meanwhile.
 		if err := conn.QueryRow(ctx, `select $1::pg_lsn > pg_current_wal_insert_lsn()`, info.position().String()).Scan(&info.BeyondWAL); err != nil {
-			return nil, Describe("check slot "+strconv.Quote(name), err)
+			return nil, catalog.Describe("check slot "+strconv.Quote(name), err)
 		}
 	}
 	if info.ArchiverFailed != nil && *info.ArchiverFailed {
 		if err := pg.InquireRow(ctx, conn, unarchivedSQL, current).Scan(&info.UnarchivedBytes); err != nil && !errors.Is(err, pgx.ErrNoRows) {
-			return nil, Describe("check WAL archiving", err)
+			return nil, catalog.Describe("check WAL archiving", err)
 		}
 	}
 	return info, nil
@@ -124,7 +125,7 @@ func (i *Info) FindOpenTransaction(ctx context.Context, conn *pgx.Conn) (err err
 	var b pg.Batch
 	i.addTransactionQueries(&b, pinnerAge)
 	if err = b.Inquire(ctx, conn); err != nil {
-		return Describe("check open transactions", err)
+		return catalog.Describe("check open transactions", err)
 	}
 	return nil
 }

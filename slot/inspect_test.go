@@ -8,12 +8,14 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/internal/slottest"
 )
 
 func TestInspect(t *testing.T) {
 	t.Parallel()
-	onServers(t, map[string]string{"max_slot_wal_keep_size": "1GB"}, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
+	slottest.OnServers(t, map[string]string{"max_slot_wal_keep_size": "1GB"}, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
 		none, err := Inspect(t.Context(), conn, "orders")
 		must.OK(t, err)
 		if none.Exists || none.OtherSlotsMax != nil || none.SystemID == "" || none.CurrentLSN == 0 || none.ServerTime.IsZero() {
@@ -28,14 +30,14 @@ func TestInspect(t *testing.T) {
 
 		at, err := Create(t.Context(), conn, CreateOptions{Name: "orders", Failover: true})
 		if err != nil {
-			t.Fatal(twoLines(err))
+			t.Fatal(slottest.TwoLines(err))
 		}
-		exec(t, conn, "select pg_create_physical_replication_slot('backup', true)",
+		slottest.Exec(t, conn, "select pg_create_physical_replication_slot('backup', true)",
 			"select pg_logical_emit_message(true, 'x', repeat('x', 100000))")
 		info, err := Inspect(t.Context(), conn, "orders")
 		must.OK(t, err)
 		if err := CheckSlot(info, "app"); err != nil {
-			t.Error(twoLines(err))
+			t.Error(slottest.TwoLines(err))
 		}
 		if info.ConfirmedFlushLSN == nil || *info.ConfirmedFlushLSN != at || info.RestartLSN == nil || info.WALStatus != "reserved" {
 			t.Errorf("positions %+v, want confirmed %s", info, at)
@@ -54,9 +56,9 @@ func TestInspect(t *testing.T) {
 
 func TestCheckSlotOnServers(t *testing.T) {
 	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
-		exec(t, conn,
+	slottest.OnServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
+		slottest.Exec(t, conn,
 			"select pg_create_physical_replication_slot('physical')",
 			"select pg_create_logical_replication_slot('other_plugin', 'test_decoding')",
 			"select pg_create_logical_replication_slot('prepared', 'pgoutput', false, true)",
@@ -68,11 +70,11 @@ func TestCheckSlotOnServers(t *testing.T) {
 			text           string
 		}{
 			{"missing", "app", ErrNotFound, `slot "missing" does not exist`},
-			{"physical", "app", ErrUnfit, `slot "physical" is a physical slot: a standby or a backup tool may own it`},
-			{"other_plugin", "app", ErrUnfit, `slot "other_plugin" uses plugin "test_decoding", not pgoutput: another program may own it`},
-			{"prepared", "app", ErrUnfit, `slot "prepared" decodes prepared transactions (two_phase), so events would be published before they are committed`},
-			{"gone", "app", ErrUnfit, `slot "gone" is temporary: PostgreSQL drops it when the session that created it ends`},
-			{"fine", "postgres", ErrUnfit, `slot "fine" belongs to database "app", not to "postgres"`},
+			{"physical", "app", catalog.ErrUnfit, `slot "physical" is a physical slot: a standby or a backup tool may own it`},
+			{"other_plugin", "app", catalog.ErrUnfit, `slot "other_plugin" uses plugin "test_decoding", not pgoutput: another program may own it`},
+			{"prepared", "app", catalog.ErrUnfit, `slot "prepared" decodes prepared transactions (two_phase), so events would be published before they are committed`},
+			{"gone", "app", catalog.ErrUnfit, `slot "gone" is temporary: PostgreSQL drops it when the session that created it ends`},
+			{"fine", "postgres", catalog.ErrUnfit, `slot "fine" belongs to database "app", not to "postgres"`},
 			{"fine", "app", nil, ""},
 		} {
 			info, err := Inspect(t.Context(), conn, tc.slot)
@@ -89,12 +91,12 @@ func TestCheckSlotOnServers(t *testing.T) {
 // nothing is made in its place.
 func TestI6LostSlot(t *testing.T) {
 	t.Parallel()
-	onServers(t, map[string]string{"max_slot_wal_keep_size": "1MB", "min_wal_size": "32MB", "max_wal_size": "32MB"}, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
+	slottest.OnServers(t, map[string]string{"max_slot_wal_keep_size": "1MB", "min_wal_size": "32MB", "max_wal_size": "32MB"}, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
 		at, err := Create(t.Context(), conn, CreateOptions{Name: "orders"})
 		must.OK(t, err)
 		for range 3 {
-			exec(t, conn, "select pg_logical_emit_message(true, 'x', repeat('x', 1000000)) from generate_series(1, 20)",
+			slottest.Exec(t, conn, "select pg_logical_emit_message(true, 'x', repeat('x', 1000000)) from generate_series(1, 20)",
 				"select pg_switch_wal()", "checkpoint")
 		}
 		info, err := Inspect(t.Context(), conn, "orders")

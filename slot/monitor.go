@@ -17,6 +17,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // MonitorOptions say what to look at.
@@ -24,11 +25,11 @@ type MonitorOptions struct {
 	Config      *pgx.ConnConfig
 	Slot        string
 	Publication string
-	Tables      []Table
-	Select      Selector      // finds further outbox tables at each look; may be nil
-	Application string        // application_name; default "walpost/<slot>/monitor"
-	Interval    time.Duration // between two looks; default 10 s
-	Connector   bool          // the tables are those of a Debezium connector
+	Tables      []catalog.Table
+	Select      catalog.Selector // finds further outbox tables at each look; may be nil
+	Application string           // application_name; default "walpost/<slot>/monitor"
+	Interval    time.Duration    // between two looks; default 10 s
+	Connector   bool             // the tables are those of a Debezium connector
 	// Primary is how far the primary was that a standby follows, and when that was read. May be nil,
 	// and zero where it is not known. It must not wait.
 	Primary func() (pglogrepl.LSN, time.Time)
@@ -59,7 +60,7 @@ type Observation struct {
 	Err  error // the look failed; nothing is known that is newer than Info
 	// Published and PublicationErr are the newest definite answer: at most one
 	// of them is set.
-	Published      *Published
+	Published      *catalog.Published
 	PublicationErr error
 	SelectionErr   error // see Matches.Err
 	Failures       int   // looks in a row that failed
@@ -85,7 +86,7 @@ type Monitor struct {
 
 	mu             sync.Mutex
 	latest         Observation
-	expected       *Published
+	expected       *catalog.Published
 	lastGood       *Info              // of the newest look at which the publication was as expected
 	openChange     *PublicationChange // reported, but transactions from that time are still open
 	unpublished    []uint32           // expected tables that were seen outside of the publication; its loop's
@@ -142,7 +143,7 @@ type PublicationChange struct {
 	// once more, with a later end, when they have ended.
 	Before *Info
 	After  pglogrepl.LSN
-	Now    *Published
+	Now    *catalog.Published
 
 	// Again says that the change was reported before.
 	Again bool
@@ -154,7 +155,7 @@ type PublicationChange struct {
 // before it. From then on every difference that loses rows is told once. The monitor looks at
 // once, while the relay still waits for Kafka: the first row needs that look. A nil p ends the comparison, and
 // an earlier change is not reported again.
-func (m *Monitor) Expect(p *Published, before *Info) {
+func (m *Monitor) Expect(p *catalog.Published, before *Info) {
 	m.mu.Lock()
 	m.expected, m.lastGood, m.brokenReported, m.latest.ChangesKnownTo = p, before, false, 0
 	if p == nil {
@@ -255,7 +256,7 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 		return failed(err)
 	}
 	c, published, pubErr := m.checkCoverage(ctx, conn, info)
-	if _, definite := errors.AsType[*Error](pubErr); pubErr != nil && !definite {
+	if _, definite := errors.AsType[*catalog.Error](pubErr); pubErr != nil && !definite {
 		return failed(pubErr)
 	}
 	if published != nil {
@@ -314,8 +315,8 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 }
 
 // checkCoverage checks the tables that are configured, selected or expected.
-func (m *Monitor) checkCoverage(ctx context.Context, conn *pgx.Conn, info *Info) (Coverage, *Published, error) {
-	c := Coverage{Publication: m.opt.Publication, Named: m.opt.Tables, Connector: m.opt.Connector, Complete: !m.opt.Connector}
+func (m *Monitor) checkCoverage(ctx context.Context, conn *pgx.Conn, info *Info) (catalog.Coverage, *catalog.Published, error) {
+	c := catalog.Coverage{Publication: m.opt.Publication, Named: m.opt.Tables, Connector: m.opt.Connector, Complete: !m.opt.Connector}
 	m.mu.Lock()
 	c.Before = m.expected
 	c.BeforeAt = m.lastGood.Looked()
@@ -339,14 +340,14 @@ func (m *Monitor) mustTell(info *Info) bool {
 }
 
 // compares reports whether a look that began with expected can be compared with it.
-func (m *Monitor) compares(info *Info, expected *Published, pubErr error) bool {
+func (m *Monitor) compares(info *Info, expected *catalog.Published, pubErr error) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return expected != nil && expected == m.expected && pubErr == nil && m.opt.Watcher.Changed != nil && !expected.IsElsewhere(info.SystemID)
 }
 
 // compare says whether the publication was something else since the last look.
-func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, expected, published *Published, pubErr error) (*PublicationChange, error) {
+func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, expected, published *catalog.Published, pubErr error) (*PublicationChange, error) {
 	m.mu.Lock()
 	good, told := m.lastGood, m.brokenReported
 	m.mu.Unlock()
@@ -354,21 +355,21 @@ func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, expec
 		return nil, nil
 	}
 	changed := expected.Changed(published)
-	replaced := Replaced(changed)
+	replaced := catalog.Replaced(changed)
 	for _, was := range expected.Tables {
 		// Rows may have been written to the table while it was not published. It was dropped or
 		// renamed since, so the relay cannot find them.
-		if slices.Contains(m.unpublished, was.OID) && !slices.ContainsFunc(published.Tables, func(t PublishedTable) bool { return t.OID == was.OID }) {
+		if slices.Contains(m.unpublished, was.OID) && !slices.ContainsFunc(published.Tables, func(t catalog.PublishedTable) bool { return t.OID == was.OID }) {
 			replaced = append(replaced, was.Table)
-			changed = &Error{
-				Kind: ErrTable, Text: fmt.Sprintf("table %s was removed from publication %q, and then dropped or renamed", was.Table, published.Name),
-				Fix: ChangedHint, Err: &ReplacedError{replaced},
+			changed = &catalog.Error{
+				Kind: catalog.ErrTable, Text: fmt.Sprintf("table %s was removed from publication %q, and then dropped or renamed", was.Table, published.Name),
+				Fix: catalog.ChangedHint, Err: &catalog.ReplacedError{Tables: replaced},
 			}
 		}
 	}
 	m.unpublished = nil
 	if changed == nil && told {
-		changed = &Error{Kind: ErrPublication, Text: "publication " + strconv.Quote(m.opt.Publication) + " did not publish the outbox tables for a while", Fix: ChangedHint}
+		changed = &catalog.Error{Kind: catalog.ErrPublication, Text: "publication " + strconv.Quote(m.opt.Publication) + " did not publish the outbox tables for a while", Fix: catalog.ChangedHint}
 	}
 	var change *PublicationChange
 	if changed != nil || published.Mark() != expected.Mark() {
@@ -410,7 +411,7 @@ func (m *Monitor) findUnpublished(ctx context.Context, conn *pgx.Conn) error {
 	tables := expected.OIDs()
 	var now []uint32
 	if err := conn.QueryRow(ctx, fmt.Sprintf(unpublishedSQL, pg.PublishedTables(conn)), tables, m.opt.Publication).Scan(&now); err != nil {
-		return Describe("check for tables that are not published", err)
+		return catalog.Describe("check for tables that are not published", err)
 	}
 	m.unpublished = append(m.unpublished, now...)
 	slices.Sort(m.unpublished)
@@ -430,7 +431,7 @@ func now(ctx context.Context, conn *pgx.Conn) (end pglogrepl.LSN, next uint64, e
 		end, err = pglogrepl.ParseLSN(text)
 	}
 	if err != nil {
-		return 0, 0, Describe("read the end of the WAL", err)
+		return 0, 0, catalog.Describe("read the end of the WAL", err)
 	}
 	return end, next, nil
 }
@@ -444,7 +445,7 @@ func (m *Monitor) Outlast(change PublicationChange) {
 }
 
 // closeOpenChange gives the open change with its real end, when its transactions have ended; else nil.
-func (m *Monitor) closeOpenChange(ctx context.Context, conn *pgx.Conn, info *Info, expected *Published, pubErr error) (*PublicationChange, error) {
+func (m *Monitor) closeOpenChange(ctx context.Context, conn *pgx.Conn, info *Info, expected *catalog.Published, pubErr error) (*PublicationChange, error) {
 	m.mu.Lock()
 	last := m.openChange
 	m.mu.Unlock()
@@ -503,7 +504,7 @@ func (m *Monitor) wait(ctx context.Context, conn *pgx.Conn) error {
 			return errMoved
 		}
 		if conn.IsClosed() {
-			return Describe("monitor the server", err)
+			return catalog.Describe("monitor the server", err)
 		}
 		if err := m.serve(ctx, conn); err != nil {
 			return err
@@ -557,19 +558,19 @@ func (m *Monitor) serve(ctx context.Context, conn *pgx.Conn) error {
 
 // Root names the topmost partitioned table of a relation, like the function of
 // that name, on the monitor's connection. It waits while there is none.
-func (m *Monitor) Root(ctx context.Context, relOID uint32) (root Table, published, ok bool, err error) {
+func (m *Monitor) Root(ctx context.Context, relOID uint32) (root catalog.Table, published, ok bool, err error) {
 	var found struct { // read only after an answer: without one, Run may still write it
-		root          Table
+		root          catalog.Table
 		published, ok bool
 	}
 	err = m.Borrow(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, monitorTimeout+time.Second)
 		defer cancel()
-		found.root, found.published, found.ok, err = Root(ctx, conn, m.opt.Publication, relOID)
+		found.root, found.published, found.ok, err = catalog.Root(ctx, conn, m.opt.Publication, relOID)
 		return err
 	})
 	if err != nil {
-		return Table{}, false, false, err
+		return catalog.Table{}, false, false, err
 	}
 	return found.root, found.published, found.ok, nil
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/internal/slottest"
 )
 
 // watch runs a Monitor; looked receives after each thing that it did.
@@ -20,7 +22,7 @@ func watch(t *testing.T, srv *pgserver.Server, opt MonitorOptions) (m *Monitor, 
 	cfg, err := pg.ParseDSN(srv.DSN("app"))
 	must.OK(t, err)
 	ticks := make(chan struct{}, 1)
-	opt.Config, opt.Slot, opt.Publication, opt.Tables = cfg, "orders", "p", []Table{{"public", "events"}}
+	opt.Config, opt.Slot, opt.Publication, opt.Tables = cfg, "orders", "p", []catalog.Table{{Schema: "public", Name: "events"}}
 	opt.Now = func() time.Time {
 		select {
 		case ticks <- struct{}{}:
@@ -61,9 +63,9 @@ func until(t *testing.T, m *Monitor, looked <-chan struct{}, what string, ok fun
 
 func TestMonitor(t *testing.T) {
 	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
-		exec(t, conn, "create table events (id int)", "create publication p for table events with (publish = 'insert')")
+	slottest.OnServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
+		slottest.Exec(t, conn, "create table events (id int)", "create publication p for table events with (publish = 'insert')")
 		if _, err := Create(t.Context(), conn, CreateOptions{Name: "orders"}); err != nil {
 			t.Fatal(err)
 		}
@@ -88,16 +90,16 @@ func TestMonitor(t *testing.T) {
 		must.OK(t, srv.StartAgain(t.Context()))
 		until(t, m, looked, "a look after the restart", func(o Observation) bool { return o.Failures == 0 && o.Err == nil })
 
-		conn = connect(t, srv.DSN("app"))
-		exec(t, conn, "drop publication p")
+		conn = slottest.Connect(t, srv.DSN("app"))
+		slottest.Exec(t, conn, "drop publication p")
 		o = until(t, m, looked, "the missing publication", func(o Observation) bool { return o.PublicationErr != nil })
-		if o.Published != nil || !errors.Is(o.PublicationErr, ErrPublication) {
+		if o.Published != nil || !errors.Is(o.PublicationErr, catalog.ErrPublication) {
 			t.Errorf("without the publication: %+v", o)
 		}
-		if err := <-broken; !errors.Is(err, ErrPublication) {
+		if err := <-broken; !errors.Is(err, catalog.ErrPublication) {
 			t.Errorf("told %v", err)
 		}
-		exec(t, conn, "create publication p for table events with (publish = 'insert')")
+		slottest.Exec(t, conn, "create publication p for table events with (publish = 'insert')")
 		until(t, m, looked, "the new publication", func(o Observation) bool { return o.PublicationErr == nil && o.Err == nil })
 		change := <-changed
 		for change.Err == nil { // after a crash the server's statistics begin anew, and may tell less of a table
@@ -110,7 +112,7 @@ func TestMonitor(t *testing.T) {
 			t.Errorf("told when all transactions of that time have ended: %+v", again)
 		}
 		// What was changed and changed back between two looks is told as well.
-		exec(t, conn, "alter publication p drop table events", "alter publication p add table events")
+		slottest.Exec(t, conn, "alter publication p drop table events", "alter publication p add table events")
 		if change := <-changed; change.Err.Error() != `table public.events was removed from publication "p" and put back` {
 			t.Errorf("told %v", change.Err)
 		}
@@ -118,10 +120,10 @@ func TestMonitor(t *testing.T) {
 			t.Errorf("told %+v", again)
 		}
 		// A transaction that is newer than the change is waited for, too, though no snapshot lists it as open.
-		writer := connect(t, srv.DSN("app"))
-		exec(t, conn, "begin", "alter publication p drop table events", "alter publication p add table events")
-		exec(t, writer, "begin", "insert into events values (1)")
-		exec(t, conn, "commit")
+		writer := slottest.Connect(t, srv.DSN("app"))
+		slottest.Exec(t, conn, "begin", "alter publication p drop table events", "alter publication p add table events")
+		slottest.Exec(t, writer, "begin", "insert into events values (1)")
+		slottest.Exec(t, conn, "commit")
 		<-changed
 		for range 4 {
 			last := m.Latest().At
@@ -132,13 +134,13 @@ func TestMonitor(t *testing.T) {
 				t.Fatalf("told while a transaction of that time is open: %+v", change)
 			}
 		}
-		exec(t, writer, "commit")
+		slottest.Exec(t, writer, "commit")
 		if again := <-changed; !again.Again {
 			t.Errorf("told %+v", again)
 		}
 		// Another table in its place loses nothing, and is told: a cleanup asks whether a relay has looked at it.
 		was := m.Latest().Published.Tables[0].OID
-		exec(t, conn, "alter table events rename to archive; create table events (id int); alter publication p add table events")
+		slottest.Exec(t, conn, "alter table events rename to archive; create table events (id int); alter publication p add table events")
 		if change := <-changed; change.Err != nil || change.Now == nil || change.Now.Tables[0].OID == was {
 			t.Errorf("told %+v", change)
 		}
@@ -146,9 +148,9 @@ func TestMonitor(t *testing.T) {
 		there := *m.Latest().Published
 		there.SystemID, there.OID = "1", 1
 		m.Expect(&there, o.Info)
-		exec(t, conn, "drop publication p")
+		slottest.Exec(t, conn, "drop publication p")
 		until(t, m, looked, "the missing publication", func(o Observation) bool { return o.PublicationErr != nil })
-		exec(t, conn, "create publication p for table events with (publish = 'insert')")
+		slottest.Exec(t, conn, "create publication p for table events with (publish = 'insert')")
 		until(t, m, looked, "the new publication", func(o Observation) bool { return o.PublicationErr == nil && o.Err == nil })
 		if len(changed) != 0 {
 			t.Errorf("told of another cluster's publication: %+v", <-changed)
@@ -192,8 +194,8 @@ func TestMonitorConnectionIsBounded(t *testing.T) {
 
 func TestMonitorSeesAShutdownAtOnce(t *testing.T) {
 	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		database(t, srv, "app")
+	slottest.OnServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		slottest.Database(t, srv, "app")
 		shutdown := make(chan struct{}, 100)
 		// Nothing but the server's own word can wake it within the hour.
 		m, looked := watch(t, srv, MonitorOptions{Interval: time.Hour, Watcher: Watcher{
@@ -214,9 +216,9 @@ func TestMonitorSeesAShutdownAtOnce(t *testing.T) {
 
 func TestMonitorRoot(t *testing.T) {
 	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
-		exec(t, conn, "create table parts (id int) partition by range (id)",
+	slottest.OnServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
+		slottest.Exec(t, conn, "create table parts (id int) partition by range (id)",
 			"create table parts_1 partition of parts for values from (0) to (10)")
 		var oid uint32
 		must.OK(t, conn.QueryRow(t.Context(), "select 'parts_1'::regclass::oid").Scan(&oid))
@@ -228,7 +230,7 @@ func TestMonitorRoot(t *testing.T) {
 			for range 40 {
 				all.Go(func() {
 					root, published, ok, err := m.Root(t.Context(), oid)
-					if err != nil || !ok || published || root != (Table{"public", "parts"}) {
+					if err != nil || !ok || published || root != (catalog.Table{Schema: "public", Name: "parts"}) {
 						t.Errorf("%s %v %v %v", root, published, ok, err)
 					}
 				})
@@ -239,7 +241,7 @@ func TestMonitorRoot(t *testing.T) {
 		until(t, m, looked, "a first look", func(o Observation) bool { return o.Info != nil })
 		ask()
 		// A session that is ended in between is replaced.
-		exec(t, conn, "select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'walpost/orders/monitor'")
+		slottest.Exec(t, conn, "select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'walpost/orders/monitor'")
 		ask()
 
 		ended, cancel := context.WithCancel(t.Context())
@@ -255,8 +257,8 @@ func TestMonitorRoot(t *testing.T) {
 // completes, and that it does not run on a server which the relay has left.
 func TestMonitorServesBeforeItsFirstLook(t *testing.T) {
 	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
+	slottest.OnServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
 		m := NewMonitor(MonitorOptions{Config: conn.Config(), Slot: "orders", Publication: "p"})
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

@@ -16,6 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proxy"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/internal/slottest"
 )
 
 func streamOptions(t *testing.T, dsn string) StreamOptions {
@@ -24,7 +26,7 @@ func streamOptions(t *testing.T, dsn string) StreamOptions {
 	must.OK(t, err)
 	return StreamOptions{
 		Config: cfg, Slot: "orders", Publication: "pub", Application: "walpost/orders/test",
-		Tables: []Table{{"public", "events"}},
+		Tables: []catalog.Table{{Schema: "public", Name: "events"}},
 	}
 }
 
@@ -33,9 +35,9 @@ func streamOptions(t *testing.T, dsn string) StreamOptions {
 // warns, and neither the role nor the DSN can turn that off.
 func TestRowsWithoutAPublication(t *testing.T) {
 	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
-		exec(t, conn, "create table events (id int)",
+	slottest.OnServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
+		slottest.Exec(t, conn, "create table events (id int)",
 			"create role quiet login replication", "alter role quiet set client_min_messages = error",
 			"select pg_create_logical_replication_slot('orders', 'pgoutput')",
 			"insert into events values (1)",
@@ -56,11 +58,11 @@ func TestRowsWithoutAPublication(t *testing.T) {
 			opt := streamOptions(t, dsn)
 			opt.Application += "/" + name
 			s, err := Open(t.Context(), opt)
-			for errors.Is(err, ErrInUse) { // the walsender of the case before
+			for errors.Is(err, catalog.ErrInUse) { // the walsender of the case before
 				s, err = Open(t.Context(), opt)
 			}
 			if err != nil {
-				t.Fatalf("%s: %s", name, twoLines(err))
+				t.Fatalf("%s: %s", name, slottest.TwoLines(err))
 			}
 			for err == nil {
 				var m Message
@@ -70,8 +72,8 @@ func TestRowsWithoutAPublication(t *testing.T) {
 				}
 			}
 			s.Abort()
-			if e, ok := errors.AsType[*Error](err); err != nil && (!ok || !errors.Is(e, ErrPublication) || e.SQLState != code || e.At == 0 || e.At >= end) {
-				t.Errorf("%s: %s", name, twoLines(err))
+			if e, ok := errors.AsType[*catalog.Error](err); err != nil && (!ok || !errors.Is(e, catalog.ErrPublication) || e.SQLState != code || e.At == 0 || e.At >= end) {
+				t.Errorf("%s: %s", name, slottest.TwoLines(err))
 			}
 		}
 	})
@@ -81,14 +83,14 @@ func TestRowsWithoutAPublication(t *testing.T) {
 // and takes no walsender to find out.
 func TestOpenWhileInUse(t *testing.T) {
 	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
-		exec(t, conn, "create table events (id int)",
+	slottest.OnServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
+		slottest.Exec(t, conn, "create table events (id int)",
 			"create publication pub for table events with (publish = 'insert')",
 			"select pg_create_logical_replication_slot('orders', 'pgoutput')")
 		holder, err := Open(t.Context(), streamOptions(t, srv.DSN("app")))
 		if err != nil {
-			t.Fatal(twoLines(err))
+			t.Fatal(slottest.TwoLines(err))
 		}
 		t.Cleanup(holder.Abort)
 		p, err := proxy.New(srv.Addr())
@@ -99,15 +101,15 @@ func TestOpenWhileInUse(t *testing.T) {
 		_, err = Open(t.Context(), waiting)
 		want := fmt.Sprintf("error: slot \"orders\" is active for PID %d (walpost/orders/test from 127.0.0.1)\n"+
 			"hint: another instance is active; this instance takes over when it stops", holder.conn.PID())
-		if got := twoLines(err); got != want || !errors.Is(err, ErrInUse) || !IsPassing(err) {
+		if got := slottest.TwoLines(err); got != want || !errors.Is(err, catalog.ErrInUse) || !IsPassing(err) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 		if _, err := Open(t.Context(), streamOptions(t, srv.DSN("app"))); !errors.Is(err, ErrOwnSender) || !IsPassing(err) {
 			t.Errorf("under the holder's name: %v", err)
 		}
 		// A connector's standby previews the slot before it opens a stream.
-		_, err = FirstUnconfirmed(t.Context(), connect(t, srv.DSN("app")), "orders", waiting.Publication, false)
-		if got := twoLines(err); got != want || !errors.Is(err, ErrInUse) {
+		_, err = FirstUnconfirmed(t.Context(), slottest.Connect(t, srv.DSN("app")), "orders", waiting.Publication, false)
+		if got := slottest.TwoLines(err); got != want || !errors.Is(err, catalog.ErrInUse) {
 			t.Errorf("the preview: got  %s\nwant %s", got, want)
 		}
 		if n := p.Accepted(); n != 1 {
@@ -116,17 +118,17 @@ func TestOpenWhileInUse(t *testing.T) {
 		// An instance that looked a moment too early gets the same refusal.
 		s := &Stream{opt: waiting}
 		refusal := s.inUse(t.Context(), &pgconn.PgError{Code: "55006", Message: "in use"})
-		if got := twoLines(refusal); got != want {
+		if got := slottest.TwoLines(refusal); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 		// What is wrong besides is not kept until it is our turn.
 		waiting.Publication = "none"
-		if _, err := Open(t.Context(), waiting); !errors.Is(err, ErrPublication) {
+		if _, err := Open(t.Context(), waiting); !errors.Is(err, catalog.ErrPublication) {
 			t.Errorf("without the publication: %v", err)
 		}
 		unfit := errors.New("no column for the payload")
-		waiting.Publication, waiting.Fits = "pub", func(*Definition) error { return unfit }
-		if _, err := Open(t.Context(), waiting); !errors.Is(err, ErrTable) || !strings.Contains(err.Error(), unfit.Error()) {
+		waiting.Publication, waiting.Fits = "pub", func(*catalog.Definition) error { return unfit }
+		if _, err := Open(t.Context(), waiting); !errors.Is(err, catalog.ErrTable) || !strings.Contains(err.Error(), unfit.Error()) {
 			t.Errorf("with a table that does not fit: %v", err)
 		}
 	})
@@ -135,16 +137,16 @@ func TestOpenWhileInUse(t *testing.T) {
 // TestOpenKeepsHistoryOfLastMark deletes a table's first row, after which only the mark can know that it was published.
 func TestOpenKeepsHistoryOfLastMark(t *testing.T) {
 	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
-		exec(t, conn, "create publication pub with (publish = 'insert')",
+	slottest.OnServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
+		slottest.Exec(t, conn, "create publication pub with (publish = 'insert')",
 			"begin; create table events (id int); alter publication pub add table events; commit", "insert into events values (1), (2)",
 			"select pg_create_logical_replication_slot('orders', 'pgoutput')")
-		open := func(mark string, refusal error) (*Published, error) {
+		open := func(mark string, refusal error) (*catalog.Published, error) {
 			opt := streamOptions(t, srv.DSN("app"))
 			opt.LastMark = func(context.Context, *pgx.Conn) (string, error) { return mark, refusal }
 			s, err := Open(t.Context(), opt)
-			for errors.Is(err, ErrInUse) { // the walsender of the call before
+			for errors.Is(err, catalog.ErrInUse) { // the walsender of the call before
 				s, err = Open(t.Context(), opt)
 			}
 			if err != nil {
@@ -153,7 +155,7 @@ func TestOpenKeepsHistoryOfLastMark(t *testing.T) {
 			s.Abort()
 			return s.Published(), nil
 		}
-		wantAlways := func(name, mark string, want bool) *Published {
+		wantAlways := func(name, mark string, want bool) *catalog.Published {
 			t.Helper()
 			published, err := open(mark, nil)
 			must.OK(t, err)
@@ -163,12 +165,12 @@ func TestOpenKeepsHistoryOfLastMark(t *testing.T) {
 			return published
 		}
 		mark := wantAlways("with its first row", "", true).Mark()
-		exec(t, conn, "delete from events where id = 1")
+		slottest.Exec(t, conn, "delete from events where id = 1")
 		wantAlways("without a mark", "", false)
 		wantAlways("with the mark", mark, true)
-		exec(t, conn, "drop table events", "begin; create table events (id int); insert into events values (1); alter publication pub add table events; commit")
+		slottest.Exec(t, conn, "drop table events", "begin; create table events (id int); insert into events values (1); alter publication pub add table events; commit")
 		wantAlways("another table with an unpublished row", mark, false)
-		if _, err := open(mark, ErrUnfit); !errors.Is(err, ErrUnfit) {
+		if _, err := open(mark, catalog.ErrUnfit); !errors.Is(err, catalog.ErrUnfit) {
 			t.Errorf("got %v, want the error of LastMark", err)
 		}
 	})
@@ -178,18 +180,18 @@ func TestOpenKeepsHistoryOfLastMark(t *testing.T) {
 // WALEnd, however long after our first look that was.
 func TestSettle(t *testing.T) {
 	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
-		exec(t, conn, "select pg_create_logical_replication_slot('orders', 'pgoutput')")
+	slottest.OnServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
+		slottest.Exec(t, conn, "select pg_create_logical_replication_slot('orders', 'pgoutput')")
 		before, err := Inspect(t.Context(), conn, "orders")
 		must.OK(t, err)
 		s := &Stream{opt: StreamOptions{Slot: "orders"}, walEnd: before.CurrentLSN, slotAt: *before.ConfirmedFlushLSN}
-		exec(t, conn, "select pg_logical_emit_message(true, 'x', repeat('x', 10000))",
+		slottest.Exec(t, conn, "select pg_logical_emit_message(true, 'x', repeat('x', 10000))",
 			"select pg_replication_slot_advance('orders', pg_current_wal_flush_lsn())")
 		now, err := Inspect(t.Context(), conn, "orders")
 		must.OK(t, err)
 		// What was decided of the position before does not hold for the new one.
-		if err := s.recheckSlot(context.Background(), conn); !errors.Is(err, ErrInUse) {
+		if err := s.recheckSlot(context.Background(), conn); !errors.Is(err, catalog.ErrInUse) {
 			t.Errorf("the slot moved meanwhile: %v", err)
 		}
 		s.slotAt = *now.ConfirmedFlushLSN
@@ -210,34 +212,34 @@ func TestSettle(t *testing.T) {
 // replays a large transaction inside one of its own, nor a connection that waits.
 func TestTimeoutsOfTheRole(t *testing.T) {
 	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
-		exec(t, conn, "create table events (t text)", "create publication pub for table events with (publish = 'insert')",
+	slottest.OnServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
+		slottest.Exec(t, conn, "create table events (t text)", "create publication pub for table events with (publish = 'insert')",
 			"select pg_create_logical_replication_slot('orders', 'pgoutput')", "create role impatient superuser login")
 		for _, name := range []string{"statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout", "idle_session_timeout", "transaction_timeout"} {
 			if name != "transaction_timeout" || srv.Major() >= 17 {
-				exec(t, conn, "alter role impatient set "+name+" = '500ms'")
+				slottest.Exec(t, conn, "alter role impatient set "+name+" = '500ms'")
 			}
 		}
 		dsn := srv.DSNAs("app", "impatient", "")
-		idle := connect(t, dsn)
+		idle := slottest.Connect(t, dsn)
 		s, err := Open(t.Context(), streamOptions(t, dsn))
 		if err != nil {
-			t.Fatal(twoLines(err))
+			t.Fatal(slottest.TwoLines(err))
 		}
 		defer s.Abort()
-		exec(t, conn, "insert into events select repeat('x', 1000) from generate_series(1, 50000)")
+		slottest.Exec(t, conn, "insert into events select repeat('x', 1000) from generate_series(1, 50000)")
 		testkit.Await(t, "a server that waits until we read", func() bool {
-			return value[bool](t, conn, "select exists (select from pg_stat_activity where wait_event = 'WalSenderWriteData')")
+			return slottest.Value[bool](t, conn, "select exists (select from pg_stat_activity where wait_event = 'WalSenderWriteData')")
 		})
-		exec(t, conn, "select pg_sleep(1)")
+		slottest.Exec(t, conn, "select pg_sleep(1)")
 		for committed := false; !committed; {
 			m, err := s.Receive()
 			if err != nil {
-				t.Fatal(twoLines(err))
+				t.Fatal(slottest.TwoLines(err))
 			}
 			committed = !m.Keepalive && m.Data[0] == 'C'
 		}
-		exec(t, idle, "select 1")
+		slottest.Exec(t, idle, "select 1")
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Advance moves a slot that is not in use, and gives its new position. What committed
@@ -27,7 +28,7 @@ func Advance(ctx context.Context, conn *pgx.Conn, name string, to pglogrepl.LSN)
 		now, err = pglogrepl.ParseLSN(lsn)
 	}
 	if err != nil {
-		return 0, DescribeOnSlot(name, "advance slot "+strconv.Quote(name), err)
+		return 0, catalog.DescribeOnSlot(name, "advance slot "+strconv.Quote(name), err)
 	}
 	return now, nil
 }
@@ -35,7 +36,7 @@ func Advance(ctx context.Context, conn *pgx.Conn, name string, to pglogrepl.LSN)
 // Drop drops a slot that is not in use. The server forgets the WAL that only it held.
 func Drop(ctx context.Context, conn *pgx.Conn, name string) error {
 	if _, err := conn.Exec(ctx, `select pg_drop_replication_slot($1)`, name); err != nil {
-		return DescribeOnSlot(name, "drop slot "+strconv.Quote(name), err)
+		return catalog.DescribeOnSlot(name, "drop slot "+strconv.Quote(name), err)
 	}
 	return nil
 }
@@ -74,7 +75,7 @@ func KnownUsers(ctx context.Context, conn *pgx.Conn, name string) (list []User, 
 }
 
 func users(ctx context.Context, conn *pgx.Conn, sql, name string) ([]User, error) {
-	return QueryAll[User](ctx, conn, "identify the session using slot "+strconv.Quote(name), sql, name)
+	return catalog.QueryAll[User](ctx, conn, "identify the session using slot "+strconv.Quote(name), sql, name)
 }
 
 const insertedSQL = `select pg_snapshot_xmin(pg_current_snapshot())::text, pg_current_wal_insert_lsn()::text`
@@ -130,7 +131,7 @@ func EndedWithin(ctx context.Context, conn *pgx.Conn, wait time.Duration) (at pg
 		err = retry.Wait(ctx, 20*time.Millisecond)
 	}
 	if err != nil {
-		return 0, "", Describe("read the end of the WAL", err)
+		return 0, "", catalog.Describe("read the end of the WAL", err)
 	}
 	return at, xid, nil
 }

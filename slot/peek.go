@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // FirstUnconfirmed gives the commit time of the first transaction that the slot
@@ -34,7 +35,7 @@ func FirstUnconfirmed(ctx context.Context, conn *pgx.Conn, name, publication str
 		return time.Time{}, refusedInUse(info, pe)
 	}
 	if err != nil {
-		return time.Time{}, Describe(doing, err)
+		return time.Time{}, catalog.Describe(doing, err)
 	}
 	// Begin: 'B', the commit LSN, the commit time in microseconds since 2000, the
 	// xid (protocol-logicalrep-message-formats).

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // unprepared is for a connection on which no statement comes a second time: preparing
@@ -72,7 +73,7 @@ select exists (select from pg_locks l left join pg_stat_activity a using (pid)
 
 // SnapshotLocked names a session that is no relay and has the lock of the snapshot. It gives nil if it finds none. A relay
 // waits for that session, too: without the lock, another instance could publish newer events before the rows of the table.
-func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *Error {
+func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *catalog.Error {
 	var locked bool
 	if err := conn.QueryRow(ctx, strangersLockSQL, name).Scan(&locked); err != nil || !locked {
 		return nil
@@ -81,7 +82,7 @@ func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *Error {
 	if who == "" {
 		return nil
 	}
-	return &Error{Kind: ErrInUse, Text: "the snapshot or backfill for slot " + strconv.Quote(name) + " cannot start, which also blocks new events: " + who, HintText: hint}
+	return &catalog.Error{Kind: catalog.ErrInUse, Text: "the snapshot or backfill for slot " + strconv.Quote(name) + " cannot start, which also blocks new events: " + who, HintText: hint}
 }
 
 // addSnapshotQuery sets held while another instance publishes rows of the tables, which come before the
@@ -90,8 +91,8 @@ func addSnapshotQuery(b *pg.Batch, opt StreamOptions, held *error) {
 	var pid int32
 	var application string
 	b.Add(snapshotSQL, []any{opt.Slot, opt.Application}, []any{&pid, &application}, func() error {
-		*held = &Error{
-			Kind: ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which is running a snapshot or backfill first", strconv.Quote(opt.Slot), pid, application), HintText: inUseHint,
+		*held = &catalog.Error{
+			Kind: catalog.ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which is running a snapshot or backfill first", strconv.Quote(opt.Slot), pid, application), HintText: inUseHint,
 		}
 		return nil
 	})
@@ -137,7 +138,7 @@ func ReadMark(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (string, e
 	if err != nil {
 		return "", err
 	}
-	c := Coverage{Publication: opt.Publication, Named: opt.Tables, Connector: opt.Connector, NoHistory: true}
+	c := catalog.Coverage{Publication: opt.Publication, Named: opt.Tables, Connector: opt.Connector, NoHistory: true}
 	published, err := c.SelectAndCheck(ctx, conn, opt.Select, false)
 	if err != nil {
 		return "", err
@@ -146,8 +147,8 @@ func ReadMark(ctx context.Context, conn *pgx.Conn, opt StreamOptions) (string, e
 }
 
 // checkTables looks at the publication and the tables as they are now. active is false while another instance has the slot.
-func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions, active bool) (*Published, error) {
-	c := Coverage{Publication: opt.Publication, Named: opt.Tables, Connector: opt.Connector, Complete: !opt.Connector, Before: opt.Expected, NoHistory: !active}
+func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions, active bool) (*catalog.Published, error) {
+	c := catalog.Coverage{Publication: opt.Publication, Named: opt.Tables, Connector: opt.Connector, Complete: !opt.Connector, Before: opt.Expected, NoHistory: !active}
 	if opt.Expected == nil { // else the tables fitted then
 		c.Fits = opt.Fits
 	}
@@ -156,7 +157,7 @@ func checkTables(ctx context.Context, conn *pgx.Conn, opt StreamOptions, active 
 		if err != nil {
 			return nil, err
 		}
-		c.Stored = Marked(mark)
+		c.Stored = catalog.Marked(mark)
 	}
 	published, err := c.SelectAndCheck(ctx, conn, opt.Select, active)
 	if err != nil || opt.Expected == nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // PreviewOptions say what to look at.
@@ -77,12 +78,12 @@ func Preview(ctx context.Context, opt PreviewOptions, each func(*Message) (more 
 	defer context.AfterFunc(ctx, func() { _ = repl.Conn().SetReadDeadline(time.Now()) })()
 	if pg.AnyBytes(repl) {
 		if _, err := repl.Exec(ctx, "set client_encoding = SQL_ASCII").ReadAll(); err != nil {
-			return p, Describe("check slot "+strconv.Quote(opt.Slot), err)
+			return p, catalog.Describe("check slot "+strconv.Quote(opt.Slot), err)
 		}
 	}
 	id, err := pglogrepl.IdentifySystem(ctx, repl)
 	if err != nil {
-		return p, Describe("check slot "+strconv.Quote(opt.Slot), err)
+		return p, catalog.Describe("check slot "+strconv.Quote(opt.Slot), err)
 	}
 	p.End = id.XLogPos
 	var name string
@@ -142,13 +143,13 @@ func createTemporary(ctx context.Context, repl *pgconn.PgConn) (string, error) {
 	statement := "set lock_timeout = '10s'; select pg_create_logical_replication_slot('" + name + "', 'pgoutput', true)"
 	_, err := repl.Exec(ctx, statement).ReadAll()
 	if pg.IsLocked(err) {
-		return "", &Error{
-			Kind: ErrServer, SQLState: pg.SQLState(err), Err: err, Text: "an open transaction keeps a temporary slot from being created",
+		return "", &catalog.Error{
+			Kind: catalog.ErrServer, SQLState: pg.SQLState(err), Err: err, Text: "an open transaction keeps a temporary slot from being created",
 			HintText: "try again when it has ended; pg_stat_activity shows it with a backend_xid",
 		}
 	}
 	if err != nil {
-		return "", Describe("create a temporary slot", err)
+		return "", catalog.Describe("create a temporary slot", err)
 	}
 	return name, nil
 }
@@ -164,15 +165,15 @@ func copySlot(ctx context.Context, repl *pgconn.PgConn, slot string, required bo
 		if !required {
 			return slot, nil
 		}
-		return "", &Error{
-			Kind: ErrServer, SQLState: pg.SQLState(err), Err: err, HintText: moreSlotsHint,
+		return "", &catalog.Error{
+			Kind: catalog.ErrServer, SQLState: pg.SQLState(err), Err: err, HintText: moreSlotsHint,
 			Text: "no replication slot is free for a temporary copy of slot " + strconv.Quote(slot),
 		}
 	case pgerrcode.UndefinedObject:
 		return "", notFound(slot, err)
 	}
 	if err != nil {
-		return "", Describe("copy slot "+strconv.Quote(slot), err)
+		return "", catalog.Describe("copy slot "+strconv.Quote(slot), err)
 	}
 	return name, nil
 }
@@ -208,12 +209,12 @@ func nextMessage(ctx context.Context, repl *pgconn.PgConn, from *frames) (Messag
 func previewFailed(opt *PreviewOptions, err error) error {
 	switch state := pg.SQLState(err); state {
 	case pgerrcode.ObjectInUse:
-		return &Error{
-			Kind: ErrInUse, SQLState: state, Err: err, Text: "slot " + strconv.Quote(opt.Slot) + " is in use, and no replication slot is free for a temporary copy of it",
+		return &catalog.Error{
+			Kind: catalog.ErrInUse, SQLState: state, Err: err, Text: "slot " + strconv.Quote(opt.Slot) + " is in use, and no replication slot is free for a temporary copy of it",
 			HintText: moreSlotsHint,
 		}
 	case pgerrcode.UndefinedObject:
 		return publicationGone(opt.Publication, state, err)
 	}
-	return Describe("preview what slot "+strconv.Quote(opt.Slot)+" will send", err)
+	return catalog.Describe("preview what slot "+strconv.Quote(opt.Slot)+" will send", err)
 }

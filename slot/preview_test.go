@@ -11,19 +11,21 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/internal/slottest"
 )
 
 // TestPreview: it shows what a slot will send, also while a relay streams from it. The slot does
 // not move, and no copy of it stays behind.
 func TestPreview(t *testing.T) {
 	t.Parallel()
-	onServers(t, map[string]string{"max_replication_slots": "2"}, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
-		exec(t, conn, "create table events (id int)", "create publication pub for table events with (publish = 'insert')",
+	slottest.OnServers(t, map[string]string{"max_replication_slots": "2"}, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
+		slottest.Exec(t, conn, "create table events (id int)", "create publication pub for table events with (publish = 'insert')",
 			"select pg_create_logical_replication_slot('orders', 'pgoutput')",
 			"insert into events values (1)", "insert into events select generate_series(2, 1000)")
 		const position = `select string_agg(slot_name || ' ' || confirmed_flush_lsn, ',') from pg_replication_slots`
-		before := value[string](t, conn, position)
+		before := slottest.Value[string](t, conn, position)
 		cfg, err := pg.ParseDSN(srv.DSN("app"))
 		must.OK(t, err)
 		look := func(most int) (inserts int, p Previewed, err error) {
@@ -40,12 +42,12 @@ func TestPreview(t *testing.T) {
 		want := func(what string, most, rows int, all bool) {
 			t.Helper()
 			if n, p, err := look(most); err != nil || n != rows || p.All != all {
-				t.Errorf("%s: %d rows, %+v, %s; want %d", what, n, p, twoLines(err), rows)
+				t.Errorf("%s: %d rows, %+v, %s; want %d", what, n, p, slottest.TwoLines(err), rows)
 			}
 			testkit.Await(t, "the server to see that we are gone", func() bool {
-				return value[int](t, conn, "select count(*) from pg_replication_slots where temporary") == 0
+				return slottest.Value[int](t, conn, "select count(*) from pg_replication_slots where temporary") == 0
 			})
-			if after := value[string](t, conn, position); after != before {
+			if after := slottest.Value[string](t, conn, position); after != before {
 				t.Errorf("%s: the slots are %s, and were %s", what, after, before)
 			}
 		}
@@ -53,26 +55,26 @@ func TestPreview(t *testing.T) {
 		want("the first rows", 7, 7, false)
 		stream, err := Open(t.Context(), streamOptions(t, srv.DSN("app")))
 		if err != nil {
-			t.Fatal(twoLines(err))
+			t.Fatal(slottest.TwoLines(err))
 		}
 		want("in use", 5000, 1000, true)
 
-		exec(t, conn, "select pg_create_physical_replication_slot('other')")
-		if _, _, err := look(1); !errors.Is(err, ErrInUse) {
-			t.Errorf("in use, and no slot is free: %s", twoLines(err))
+		slottest.Exec(t, conn, "select pg_create_physical_replication_slot('other')")
+		if _, _, err := look(1); !errors.Is(err, catalog.ErrInUse) {
+			t.Errorf("in use, and no slot is free: %s", slottest.TwoLines(err))
 		}
 		stream.Abort()
 		free := func() { // the server ends a session a moment after its client
 			testkit.Await(t, "the slot to be free", func() bool {
-				return !value[bool](t, conn, "select active from pg_replication_slots where slot_name = 'orders'")
+				return !slottest.Value[bool](t, conn, "select active from pg_replication_slots where slot_name = 'orders'")
 			})
 		}
 		free()
-		before = value[string](t, conn, position)
+		before = slottest.Value[string](t, conn, position)
 		want("no slot is free", 5000, 1000, true)
 
 		free()
-		exec(t, conn, "alter table events add t text", "insert into events values (1001, repeat('x', 30000000))")
+		slottest.Exec(t, conn, "alter table events add t text", "insert into events values (1001, repeat('x', 30000000))")
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		broken := false
@@ -91,13 +93,13 @@ func TestPreview(t *testing.T) {
 			return true, err
 		})
 		if err != nil || !broken || p.All {
-			t.Errorf("told to end in the middle of a long message: broken off %t, %+v, %s", broken, p, twoLines(err))
+			t.Errorf("told to end in the middle of a long message: broken off %t, %+v, %s", broken, p, slottest.TwoLines(err))
 		}
 
 		free()
-		exec(t, conn, "select pg_drop_replication_slot('other')", "select pg_drop_replication_slot('orders')")
+		slottest.Exec(t, conn, "select pg_drop_replication_slot('other')", "select pg_drop_replication_slot('orders')")
 		if _, _, err := look(1); !errors.Is(err, ErrNotFound) {
-			t.Errorf("no slot: %s", twoLines(err))
+			t.Errorf("no slot: %s", slottest.TwoLines(err))
 		}
 	})
 }

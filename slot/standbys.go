@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // OnStandby is what a server has of the slot that the DSN names beside the one that is read.
@@ -68,7 +69,7 @@ func LookAtStandbys(ctx context.Context, cfg *pgx.ConnConfig, application string
 
 // OnOlderPrimary is for a slot that the newest primary lacks. It says so where an older primary runs and has the slot; else it is nil.
 // Only an operator knows which of the two the applications use.
-func OnOlderPrimary(ctx context.Context, cfg *pgx.ConnConfig, name, application string) *Error {
+func OnOlderPrimary(ctx context.Context, cfg *pgx.ConnConfig, name, application string) *catalog.Error {
 	for _, old := range pg.OlderPrimaries(ctx, cfg, application) {
 		conn, err := pg.Connect(ctx, old.Config, application)
 		if err != nil {
@@ -77,7 +78,7 @@ func OnOlderPrimary(ctx context.Context, cfg *pgx.ConnConfig, name, application 
 		there, err := Inspect(ctx, conn, name)
 		_ = conn.Close(context.WithoutCancel(ctx))
 		if err == nil && there.Exists {
-			return &Error{
+			return &catalog.Error{
 				Text: fmt.Sprintf("two primaries are running: the newer one lacks slot %q, and the older one at %s (timeline %d) has it", name, old.Address, old.Timeline),
 				Fix: problem.Do("if applications use %s, for example after a test promotion, stop the newer primary or remove it from --dsn, "+
 					"and restart the relay; nothing is lost", old.Address).
@@ -100,7 +101,7 @@ func (s *OnStandby) look(ctx context.Context, cfg *pgx.ConnConfig, application s
 	}
 	var copies bool
 	if err := conn.QueryRow(ctx, `select coalesce(current_setting('sync_replication_slots', true), 'off') = 'on'`).Scan(&copies); err != nil {
-		return Describe("check whether the standby synchronizes slots", err)
+		return catalog.Describe("check whether the standby synchronizes slots", err)
 	}
 	s.judge(there, primary, copies, drop)
 	return nil

@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/base/socket"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/streaming"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // StreamOptions say what to stream from where.
@@ -39,12 +40,12 @@ type StreamOptions struct {
 	Consumer streaming.Consumer
 	// Tables must be in the publication; when Expected is set, the same ones as
 	// then.
-	Tables   []Table
-	Expected *Published
+	Tables   []catalog.Table
+	Expected *catalog.Published
 	// Select finds further outbox tables in the catalog. It may be nil.
-	Select Selector
+	Select catalog.Selector
 	// Fits says at the first start whether a table's columns make an event.
-	Fits func(*Definition) error
+	Fits func(*catalog.Definition) error
 	// LastMark returns the Mark that the slot's last relay has stored, or "". It saves Open from reading the history
 	// of those tables again. Its error refuses the slot, also while another instance has it. It may be nil.
 	LastMark func(context.Context, *pgx.Conn) (string, error)
@@ -86,7 +87,7 @@ type Stream struct {
 	conn    *pgconn.PgConn
 	history History
 	start   pglogrepl.LSN
-	tables  *Published
+	tables  *catalog.Published
 	walEnd  pglogrepl.LSN
 	warned  bool          // the server has warned of a standby, and has sent no data since
 	lent    []byte        // the last message's data, which the caller may use until the next Receive
@@ -204,7 +205,7 @@ func Open(ctx context.Context, opt StreamOptions) (*Stream, error) {
 
 // Published is the publication with the outbox tables, as it was found at the
 // start.
-func (s *Stream) Published() *Published { return s.tables }
+func (s *Stream) Published() *catalog.Published { return s.tables }
 
 // begin finds out where to begin and sends START_REPLICATION.
 func (s *Stream) begin(ctx context.Context, side *pgx.Conn, info *Info) error {
@@ -222,7 +223,7 @@ func (s *Stream) begin(ctx context.Context, side *pgx.Conn, info *Info) error {
 		return anotherServer("system identifiers %s and %s", info.SystemID, id.SystemID)
 	}
 	if id.XLogPos < info.position() {
-		return &Error{
+		return &catalog.Error{
 			Kind:     ErrForeign,
 			Text:     fmt.Sprintf("the slot's position %s is not in the WAL of the connected server (system identifier %s, at %s)", info.position(), id.SystemID, id.XLogPos),
 			HintText: "check that all hosts in the DSN belong to one cluster and include its primary",
@@ -283,7 +284,7 @@ func (s *Stream) recheckSlot(ctx context.Context, side *pgx.Conn) error {
 	b.Add(recheckSQL, []any{s.opt.Slot}, []any{&active, &confirmed, &current}, nil)
 	addSnapshotQuery(&b, s.opt, &held)
 	if err := b.Inquire(ctx, side); err != nil {
-		return Describe("read the slot's position", err)
+		return catalog.Describe("read the slot's position", err)
 	}
 	if err := cmp.Or(s.checkWalSender(active), held); err != nil {
 		return err
@@ -298,8 +299,8 @@ func (s *Stream) recheckSlot(ctx context.Context, side *pgx.Conn) error {
 	}
 	s.walEnd = max(s.walEnd, end)
 	if now != s.slotAt {
-		return &Error{
-			Kind: ErrInUse, Text: fmt.Sprintf("slot %q moved from %s to %s while the relay was acquiring it", s.opt.Slot, s.slotAt, now),
+		return &catalog.Error{
+			Kind: catalog.ErrInUse, Text: fmt.Sprintf("slot %q moved from %s to %s while the relay was acquiring it", s.opt.Slot, s.slotAt, now),
 			HintText: "no action is needed: another instance was using the slot, and the relay retries",
 		}
 	}

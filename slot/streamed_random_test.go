@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
+	"github.com/walpost/walpost/slot/internal/slottest"
 )
 
 var streamingSeed = flag.Uint64("streaming.seed", 1, "the seed of the first round of TestStreamingEqualsProtocol1")
@@ -22,12 +23,12 @@ var streamingSeed = flag.Uint64("streaming.seed", 1, "the seed of the first roun
 func TestStreamingEqualsProtocol1(t *testing.T) {
 	tier.Long(t, tier.Postgres)
 	t.Parallel()
-	onServers(t, streamingSettings, func(t *testing.T, srv *pgserver.Server) {
-		admin := connect(t, srv.DSN("postgres"))
+	slottest.OnServers(t, streamingSettings, func(t *testing.T, srv *pgserver.Server) {
+		admin := slottest.Connect(t, srv.DSN("postgres"))
 		var writers []*randomWriter
 		var tables []string
 		for i := range 3 {
-			w := &randomWriter{conn: connect(t, srv.DSN("postgres")), table: fmt.Sprintf("outbox_%d", i)}
+			w := &randomWriter{conn: slottest.Connect(t, srv.DSN("postgres")), table: fmt.Sprintf("outbox_%d", i)}
 			writers = append(writers, w)
 			tables = append(tables, fmt.Sprintf("create table %[1]s (like outbox including all); alter publication pub add table %[1]s", w.table))
 		}
@@ -72,7 +73,7 @@ func (r *randomRound) run(writers []*randomWriter) {
 		w := writers[r.IntN(len(writers))]
 		switch {
 		case !w.open:
-			exec(r.t, w.conn, "begin", bulkSQL(r.IntN(400)))
+			slottest.Exec(r.t, w.conn, "begin", bulkSQL(r.IntN(400)))
 			w.open = true
 		case step >= steps-doubtfulSteps && r.streamed.fallback == "" && r.IntN(8) == 0:
 			r.writeSavepoint(w, 2)
@@ -122,13 +123,13 @@ func (r *randomRound) reconnect() {
 func (r *randomRound) writePlain(w *randomWriter) {
 	switch n := r.IntN(100); {
 	case n < 35:
-		exec(r.t, w.conn, r.event(w))
+		slottest.Exec(r.t, w.conn, r.event(w))
 	case n < 43:
-		exec(r.t, w.conn, r.pick(bulkSQL(300), "insert into ledger values (repeat('x', 150000))", "savepoint s; "+bulkSQL(300)+"; release s"))
+		slottest.Exec(r.t, w.conn, r.pick(bulkSQL(300), "insert into ledger values (repeat('x', 150000))", "savepoint s; "+bulkSQL(300)+"; release s"))
 	case n < 46:
-		exec(r.t, w.conn, r.pick("update "+w.table+" set kind = 'u'", "delete from "+w.table))
+		slottest.Exec(r.t, w.conn, r.pick("update "+w.table+" set kind = 'u'", "delete from "+w.table))
 	case n < 51:
-		exec(r.t, w.conn, r.ddl(w))
+		slottest.Exec(r.t, w.conn, r.ddl(w))
 	case n < 56:
 		r.runBeside(w, "access exclusive", r.ddl(w))
 	case n < 66:
@@ -147,39 +148,39 @@ func (r *randomRound) writeSavepoint(w *randomWriter, depth int) {
 	if r.IntN(3) == 0 {
 		r.reconnect() // the next session may find the subtransaction aborted already
 	}
-	exec(r.t, w.conn, "savepoint s", r.pick(r.event(w), r.event(w), r.event(w), messageSQL, bulkSQL(1), bulkSQL(1), r.ddl(w)))
+	slottest.Exec(r.t, w.conn, "savepoint s", r.pick(r.event(w), r.event(w), r.event(w), messageSQL, bulkSQL(1), bulkSQL(1), r.ddl(w)))
 	r.runBeside(w, "access exclusive", r.ddl(w))
 	if depth > 1 && r.IntN(4) == 0 {
 		r.writeSavepoint(w, depth-1)
 	}
 	switch r.IntN(6) {
 	case 0, 1:
-		exec(r.t, w.conn, hugeSQL)
+		slottest.Exec(r.t, w.conn, hugeSQL)
 		r.catchUp()
 	case 2:
-		exec(r.t, w.conn, bulkSQL(5000), "insert into late values ('')")
+		slottest.Exec(r.t, w.conn, bulkSQL(5000), "insert into late values ('')")
 		r.reconnect()
 		r.runBeside(w, "access exclusive", r.ddl(w))
 		if r.IntN(2) == 0 {
-			exec(r.t, w.conn, bulkSQL(200))
+			slottest.Exec(r.t, w.conn, bulkSQL(200))
 			r.catchUp()
 		}
 	default:
-		exec(r.t, w.conn, bulkSQL(r.IntN(600)))
+		slottest.Exec(r.t, w.conn, bulkSQL(r.IntN(600)))
 	}
 	if r.IntN(4) > 0 {
-		exec(r.t, w.conn, "rollback to s")
+		slottest.Exec(r.t, w.conn, "rollback to s")
 	}
-	exec(r.t, w.conn, "release s", r.pick(r.event(w), bulkSQL(1)))
+	slottest.Exec(r.t, w.conn, "release s", r.pick(r.event(w), bulkSQL(1)))
 }
 
 func (r *randomRound) end(w *randomWriter) {
 	w.open = false
 	end := r.pick("commit", "commit", "commit", "commit", "rollback")
 	if r.IntN(10) == 0 {
-		exec(r.t, w.conn, "prepare transaction 'p'")
+		slottest.Exec(r.t, w.conn, "prepare transaction 'p'")
 		r.catchUp()
 		end += " prepared 'p'"
 	}
-	exec(r.t, w.conn, end)
+	slottest.Exec(r.t, w.conn, end)
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/internal/slottest"
 )
 
 // slotReader reads a slot as the relay does: it confirms commits and keepalives, and continues with protocol 1 after a fallback.
@@ -45,7 +47,7 @@ func (r *slotReader) connect() {
 	must.OK(r.t, err)
 	r.stream, err = Open(r.t.Context(), StreamOptions{
 		Config: cfg, Conn: r.side, Slot: r.name, Publication: "pub", Application: "walpost/test", Begin: r, Consumer: r,
-		Tables: []Table{{Schema: "public", Name: "outbox"}}, Messages: true,
+		Tables: []catalog.Table{{Schema: "public", Name: "outbox"}}, Messages: true,
 	})
 	must.OK(r.t, err)
 	r.decoder = decoder.New()
@@ -135,9 +137,9 @@ create publication pub for table outbox, parted with (publish_via_partition_root
 
 // newComparison recreates the tables, runs further statements, and creates the slots.
 func newComparison(t *testing.T, srv *pgserver.Server, admin *pgx.Conn, statements ...string) *comparison {
-	exec(t, admin, "select pg_drop_replication_slot(slot_name) from pg_replication_slots", comparisonSchema)
-	exec(t, admin, statements...)
-	exec(t, admin, "select pg_create_logical_replication_slot(name, 'pgoutput') from unnest(array['streamed', 'reference']) name")
+	slottest.Exec(t, admin, "select pg_drop_replication_slot(slot_name) from pg_replication_slots", comparisonSchema)
+	slottest.Exec(t, admin, statements...)
+	slottest.Exec(t, admin, "select pg_create_logical_replication_slot(name, 'pgoutput') from unnest(array['streamed', 'reference']) name")
 	c := &comparison{
 		t: t, admin: admin,
 		streamed:  &slotReader{t: t, srv: srv, side: admin, name: "streamed", streams: true},

@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
+	"github.com/walpost/walpost/slot/internal/slottest"
 )
 
 const (
@@ -65,12 +66,12 @@ func TestStreamedTransactions(t *testing.T) {
 		{bothBugs, []string{bulk, "savepoint s", bulkSQL(5000), "insert into late values ('')", read, reconnect,
 			beside + "alter table outbox add c int default 1", "rollback to s", "release s", eventSQL, "commit"}, 0, streaming.Reconnect},
 	}
-	onServers(t, streamingSettings, func(t *testing.T, srv *pgserver.Server) {
+	slottest.OnServers(t, streamingSettings, func(t *testing.T, srv *pgserver.Server) {
 		for _, tc := range cases {
 			t.Run(tc.name, func(t *testing.T) {
-				c := newComparison(t, srv, connect(t, srv.DSN("postgres")))
-				writer := connect(t, srv.DSN("postgres"))
-				exec(t, writer, "begin")
+				c := newComparison(t, srv, slottest.Connect(t, srv.DSN("postgres")))
+				writer := slottest.Connect(t, srv.DSN("postgres"))
+				slottest.Exec(t, writer, "begin")
 				for _, step := range tc.steps {
 					switch sql, elsewhere := strings.CutPrefix(step, beside); {
 					case step == read:
@@ -78,9 +79,9 @@ func TestStreamedTransactions(t *testing.T) {
 					case step == reconnect:
 						c.streamed.disconnect()
 					case elsewhere:
-						exec(t, c.admin, sql)
+						slottest.Exec(t, c.admin, sql)
 					default:
-						exec(t, writer, sql)
+						slottest.Exec(t, writer, sql)
 					}
 				}
 				if diff := c.difference(); diff != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Changes are those of one relation that a slot would send.
@@ -78,7 +79,7 @@ func PeekChanges(ctx context.Context, conn *pgx.Conn, opt ChangesOptions) (list 
 		return nil, false, nil
 	}
 	if err != nil {
-		return nil, false, DescribeOnSlot(opt.Slot, "preview what slot "+strconv.Quote(opt.Slot)+" will send", err)
+		return nil, false, catalog.DescribeOnSlot(opt.Slot, "preview what slot "+strconv.Quote(opt.Slot)+" will send", err)
 	}
 	return list, true, nil
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/internal/slottest"
 )
 
 func TestUnsendableRow(t *testing.T) {
@@ -29,7 +31,7 @@ func TestUnsendableMessage(t *testing.T) {
 	} {
 		err := (&Stream{}).typedError(t.Context(), &pgconn.PgError{Code: "22P05", Where: where})
 		// With At, a relay could pass over that place by itself.
-		if e, ok := errors.AsType[*Error](err); !ok || !errors.Is(e, ErrUnsendable) || e.MessageEnd != want || e.At != 0 {
+		if e, ok := errors.AsType[*catalog.Error](err); !ok || !errors.Is(e, ErrUnsendable) || e.MessageEnd != want || e.At != 0 {
 			t.Errorf("%s: %#v, want the end %s", where, err, want)
 		}
 	}
@@ -39,18 +41,18 @@ func TestUnsendableMessage(t *testing.T) {
 // over that transaction, and over no other.
 func TestAdvancePastOneTransaction(t *testing.T) {
 	t.Parallel()
-	onServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
-		conn := database(t, srv, "app")
-		exec(t, conn, "create table events (id int)", "create publication pub for table events", "select pg_create_logical_replication_slot('orders', 'pgoutput')",
+	slottest.OnServers(t, nil, func(t *testing.T, srv *pgserver.Server) {
+		conn := slottest.Database(t, srv, "app")
+		slottest.Exec(t, conn, "create table events (id int)", "create publication pub for table events", "select pg_create_logical_replication_slot('orders', 'pgoutput')",
 			"insert into events values (1)", "insert into events select 2 from generate_series(1, 3)", "insert into events values (3)", "insert into events values (4)")
 		const commits = `select array_agg(encode(substr(data, 2, 8), 'hex')) from pg_logical_slot_peek_binary_changes('orders', null, null, 'proto_version', '1', 'publication_names', 'pub') where get_byte(data, 0) = 66`
-		before := value[[]string](t, conn, commits)
+		before := slottest.Value[[]string](t, conn, commits)
 		var second pglogrepl.LSN
 		must.OK(t, conn.QueryRow(t.Context(), `select ('x' || $1)::bit(64)::bigint`, before[1]).Scan((*uint64)(&second)))
 		if _, err := Advance(t.Context(), conn, "orders", second+1); err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(before[2:], value[[]string](t, conn, commits)); diff != "" {
+		if diff := cmp.Diff(before[2:], slottest.Value[[]string](t, conn, commits)); diff != "" {
 			t.Errorf("the slot sends other transactions than those behind the second (-want +got):\n%s", diff)
 		}
 	})

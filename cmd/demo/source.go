@@ -11,15 +11,15 @@ import (
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/wire"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // What is different where events do not come from a slot that reads the table.
 
 func (d *demonstration) polls() bool { return d.opt.source == config.SourcePoll }
 
-func (d *demonstration) table() slot.Table {
-	return slot.Table{Schema: d.names.schema, Name: "outbox_events"}
+func (d *demonstration) table() catalog.Table {
+	return catalog.Table{Schema: d.names.schema, Name: "outbox_events"}
 }
 
 // cursor is the name that a relay which polls gives it.
@@ -31,7 +31,7 @@ func (d *demonstration) setUp(ctx context.Context) error {
 	if d.opt.source == config.SourceMessage {
 		opt.Source = setup.Messages
 	} else {
-		opt.CreateTables, opt.Tables = true, []slot.Table{d.table()}
+		opt.CreateTables, opt.Tables = true, []catalog.Table{d.table()}
 	}
 	if d.polls() {
 		opt.Slot = d.names.cursor()

@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/source/setup"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // How a Debezium connector's configuration is read and applied.
@@ -85,7 +85,7 @@ func (a *App) ReadOptions(ctx context.Context, d config.Debezium) (connectorconf
 }
 
 // namedInstead returns the tables of postgres.tables if they take the place of the connector's lists, or nil.
-func (a *App) namedInstead(cfg *config.Config) []slot.Table {
+func (a *App) namedInstead(cfg *config.Config) []catalog.Table {
 	if c := a.Connector; c.Partial && len(c.TableInclude) == 0 && (!c.Selects() || cfg.Origin("postgres.tables") != "default") {
 		return rows.SlotTables(cfg.Postgres.Named())
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // WithExitCode gives an error that has no exit code the code of its cause. Run applies it to a command's result.
@@ -26,11 +26,11 @@ func WithExitCode(err error) error {
 }
 
 func exitCodeOf(err error) int {
-	if e, ok := errors.AsType[*slot.Error](err); ok {
+	if e, ok := errors.AsType[*catalog.Error](err); ok {
 		switch {
-		case errors.Is(e.Kind, slot.ErrInUse), e.SQLState == pgerrcode.LockNotAvailable, e.SQLState == pgerrcode.QueryCanceled:
+		case errors.Is(e.Kind, catalog.ErrInUse), e.SQLState == pgerrcode.LockNotAvailable, e.SQLState == pgerrcode.QueryCanceled:
 			return cli.Failure // a later attempt may succeed
-		case e.Kind == slot.ErrTable, e.Kind == slot.ErrServer, e.Kind == slot.ErrDenied:
+		case e.Kind == catalog.ErrTable, e.Kind == catalog.ErrServer, e.Kind == catalog.ErrDenied:
 			return cli.Usage
 		}
 		return cli.Decision
@@ -69,10 +69,10 @@ func Coded(err error) *problem.Error {
 // supervisor should restart. Everything else is a configuration error.
 func StartExit(err error) error {
 	code := cli.Usage
-	e, typed := errors.AsType[*slot.Error](err)
+	e, typed := errors.AsType[*catalog.Error](err)
 	_, fromPostgres := errors.AsType[*pg.Error](err)
 	switch {
-	case typed && (e.Kind == slot.ErrPublication || e.Kind == slot.ErrUnfit):
+	case typed && (e.Kind == catalog.ErrPublication || e.Kind == catalog.ErrUnfit):
 		code = cli.Decision
 	case typed, fromPostgres, errors.Is(err, admin.ErrListen), pg.SQLState(err) != "":
 		code = cli.Failure

@@ -7,11 +7,11 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/source/readers"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Readers returns the session's slot or cursor, and the others that read the tables.
-func (s *Session) Readers(ctx context.Context, tables []slot.Table) (*readers.Group, error) {
+func (s *Session) Readers(ctx context.Context, tables []catalog.Table) (*readers.Group, error) {
 	return readers.Find(ctx, s.Conn, s.Config.Postgres.Slot, s.Outbox.Template, tables)
 }
 

@@ -14,7 +14,8 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/record/zone"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // ParseRange parses the values of --from and --to. An empty value gives the zero time.
@@ -29,14 +30,14 @@ func ParseRange(fromText, toText string, now time.Time) (from, to time.Time, err
 	return from, to, nil
 }
 
-// RowTimes returns the SQL expression that dates each table's rows, by table name. column is that of slot.WrittenAt.
-func (s *Session) RowTimes(ctx context.Context, defs []*slot.Definition, column string) (map[string]string, error) {
+// RowTimes returns the SQL expression that dates each table's rows, by table name. column is that of tablescan.WrittenAt.
+func (s *Session) RowTimes(ctx context.Context, defs []*catalog.Definition, column string) (map[string]string, error) {
 	times := make(map[string]string)
 	for _, def := range defs {
-		written, err := slot.WrittenAt(ctx, s.Conn, def, column)
+		written, err := tablescan.WrittenAt(ctx, s.Conn, def, column)
 		if err == nil {
 			times[def.String()] = written
-		} else if !errors.Is(err, slot.ErrTable) {
+		} else if !errors.Is(err, catalog.ErrTable) {
 			return nil, err
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // walpost's own tables are optional: "walpost init --checkpoint=false" omits them, and a role may lack the privileges.
@@ -46,7 +46,7 @@ func RequireStore(err error, hint *problem.Remedy) error {
 // RequireReadableStore is RequireStore for a command that only reads. The hint depends on whether the tables are
 // missing, outdated or not granted.
 func (s *Session) RequireReadableStore(err error) error {
-	if _, hasHint := errors.AsType[*slot.Error](err); hasHint {
+	if _, hasHint := errors.AsType[*catalog.Error](err); hasHint {
 		return err
 	}
 	switch state := pg.SQLState(err); {

@@ -10,12 +10,12 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // CountWritten counts and describes a table's rows since transaction xid, or all of them if xid is empty. It scans the
 // table, however long that takes. If the table cannot be read, counted is false and the text has no number.
-func (s *Session) CountWritten(ctx context.Context, conn *pgx.Conn, t slot.Table, xid string, partitions ...uint32) (n int64, text string, counted bool) {
+func (s *Session) CountWritten(ctx context.Context, conn *pgx.Conn, t catalog.Table, xid string, partitions ...uint32) (n int64, text string, counted bool) {
 	defer cli.NewProgress(s.Stderr, nil).ShowElapsed("counting the rows of " + t.String())()
 	e, err := status.CountWritten(ctx, conn, s.Config, t, xid, func(scan func() error) error {
 		return pg.InTransaction(ctx, conn, func() error {

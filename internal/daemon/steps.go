@@ -27,6 +27,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // errOutOfRoom ends an instance as a kill would, so that no instance confirms the WAL that is then released (I1).
@@ -158,7 +159,7 @@ func classifyStart(err error) Outcome {
 	switch {
 	case errors.Is(err, tables.ErrNoTable):
 		o.Result = NoTable
-	case errors.Is(err, slot.ErrTable):
+	case errors.Is(err, catalog.ErrTable):
 		o.Result = TableUnfit
 	case slot.IsPassing(err):
 		o.Result = Unreachable

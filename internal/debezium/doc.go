@@ -4,7 +4,7 @@
 //
 // The parts are in its subpackages. connectorconfig reads the connector's
 // configuration, and start makes publication and slot. router makes records, with the
-// help of catalog and column (PostgreSQL's types), kafkaconnect and registry
+// help of columninfo and column (PostgreSQL's types), kafkaconnect and registry
 // (converters), expand (JSON), transform (Connect's transforms) and javaregex. This
 // package puts them together as a route.Translator. takeover and offsets are for the
 // change from Debezium to walpost.

@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/column"
+	"github.com/walpost/walpost/internal/debezium/columninfo"
 	"github.com/walpost/walpost/internal/debezium/router"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // extraPlan is what becomes of a relation's changes beside events.
@@ -69,7 +69,7 @@ func (t *Translator) Extra(ctx context.Context, c *decoder.Change, number int, r
 
 // captured says whether changes of a table are published. Where the tables are named, no
 // others are.
-func (t *Translator) captured(table slot.Table) bool {
+func (t *Translator) captured(table catalog.Table) bool {
 	if len(t.opt.Tables) > 0 {
 		return slices.Contains(t.opt.Tables, table)
 	}
@@ -77,13 +77,13 @@ func (t *Translator) captured(table slot.Table) bool {
 }
 
 func (t *Translator) extrasOf(ctx context.Context, rel *decoder.Relation) (*extraPlan, error) {
-	table := slot.Table{Schema: rel.Namespace, Name: rel.Name}
+	table := catalog.Table{Schema: rel.Namespace, Name: rel.Name}
 	b := &extraPlan{captured: t.captured(table), name: rel.Namespace + "." + rel.Name}
 	if !b.captured || t.selection.Fate(table) != router.Raw {
 		return b, nil
 	}
 	columns, err := t.look(ctx, rel)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+	if err != nil && !errors.Is(err, columninfo.ErrNotFound) {
 		return nil, err
 	}
 	for former, known := range t.extras {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/column"
+	"github.com/walpost/walpost/internal/debezium/columninfo"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -29,7 +29,7 @@ func (t *Translator) look(ctx context.Context, rel *decoder.Relation) ([]column.
 		switch {
 		case err == nil:
 			return columns, nil
-		case errors.Is(err, catalog.ErrNotFound), pg.IsLocked(err):
+		case errors.Is(err, columninfo.ErrNotFound), pg.IsLocked(err):
 			return nil, err
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
@@ -55,7 +55,7 @@ func (t *Translator) withNewConn(ctx context.Context, do func(context.Context, *
 // readColumns reads the columns of a relation. Debezium takes the expression of a generated column for its default.
 // Printing an expression locks the table, so each is read once, and only if the stream has its column.
 func (t *Translator) readColumns(ctx context.Context, conn *pgx.Conn, rel *decoder.Relation) ([]column.Info, error) {
-	columns, err := catalog.Read(ctx, conn, rel.OID)
+	columns, err := columninfo.Read(ctx, conn, rel.OID)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (t *Translator) readColumns(ctx context.Context, conn *pgx.Conn, rel *decod
 			continue
 		}
 		if t.expressions[c.ExpressionOID] == "" {
-			t.expressions[c.ExpressionOID], err = catalog.ReadExpression(ctx, conn, c.ExpressionOID)
+			t.expressions[c.ExpressionOID], err = columninfo.ReadExpression(ctx, conn, c.ExpressionOID)
 			if err != nil {
 				return nil, err
 			}

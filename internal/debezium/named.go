@@ -11,12 +11,12 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Named are the topics of the rows that are in the tables. It is nil where the column of route.by.field alone does not
 // tell them.
-func (t *Translator) Named(ctx context.Context, tables []*slot.Definition) (map[string]bool, error) {
+func (t *Translator) Named(ctx context.Context, tables []*catalog.Definition) (map[string]bool, error) {
 	if slices.ContainsFunc(t.opt.Spec.Router.After, func(c transform.Config) bool {
 		return transform.NamesTopics(c.Class) && (c.Predicate != nil || strings.HasSuffix(c.Class, "TimestampRouter"))
 	}) {
@@ -45,7 +45,7 @@ func (t *Translator) Named(ctx context.Context, tables []*slot.Definition) (map[
 }
 
 // namedIn adds the topics of one table's rows. A row that has only the value which gives the topic tells it.
-func (t *Translator) namedIn(ctx context.Context, conn *pgx.Conn, table int, def *slot.Definition, topics map[string]bool) (known bool, err error) {
+func (t *Translator) namedIn(ctx context.Context, conn *pgx.Conn, table int, def *catalog.Definition, topics map[string]bool) (known bool, err error) {
 	rel := &decoder.Relation{OID: def.OID, Namespace: def.Schema, Name: def.Name}
 	for _, c := range def.Columns {
 		rel.Columns = append(rel.Columns, decoder.Column{Name: c.Name, TypeOID: c.TypeOID, TypeMod: c.TypeMod})

@@ -9,21 +9,21 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/debezium/catalog"
+	"github.com/walpost/walpost/internal/debezium/columninfo"
 	"github.com/walpost/walpost/internal/debezium/registry"
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // NewOutbox returns the outbox of a connector. It contacts no server, and an invalid connector fails only what needs a
 // translator.
 func NewOutbox(opt Options) *tables.Outbox {
 	spec := opt.Spec
-	c := &connector{opt: opt, adopted: &adoptedTables{index: map[slot.Table]int{}}}
+	c := &connector{opt: opt, adopted: &adoptedTables{index: map[catalog.Table]int{}}}
 	c.stream = sync.OnceValues(func() (*Translator, error) { return newTranslator(opt, c.adopted, true) })
 	allow, _ := route.NewAllow(opt.Allow) // Validate reports the error
 	routed := topics(&spec.Router)
@@ -98,19 +98,19 @@ func (c *connector) Beyond(ctx context.Context, conn *pgx.Conn) (tables.Beyond, 
 	return start.Beyond(ctx, conn, c.opt.Spec, c.opt.Tables)
 }
 
-func (c *connector) Selects(table slot.Table) bool {
+func (c *connector) Selects(table catalog.Table) bool {
 	t, err := c.stream()
 	return err == nil && t.selection.Captured(table)
 }
 
 // Adopt skips a table that does not exist.
-func (c *connector) Adopt(ctx context.Context, conn *pgx.Conn, names []slot.Table) error {
+func (c *connector) Adopt(ctx context.Context, conn *pgx.Conn, names []catalog.Table) error {
 	for _, name := range names {
 		if _, known := c.adopted.Lookup(name.Schema, name.Name); known {
 			continue
 		}
-		_, columns, err := catalog.ByName(ctx, conn, name.Schema, name.Name)
-		if errors.Is(err, catalog.ErrNotFound) {
+		_, columns, err := columninfo.ByName(ctx, conn, name.Schema, name.Name)
+		if errors.Is(err, columninfo.ErrNotFound) {
 			continue
 		}
 		if err != nil {
@@ -121,7 +121,7 @@ func (c *connector) Adopt(ctx context.Context, conn *pgx.Conn, names []slot.Tabl
 	return nil
 }
 
-func (c *connector) Adopted() []slot.Table { return c.adopted.Selected() }
+func (c *connector) Adopted() []catalog.Table { return c.adopted.Selected() }
 
 func (c *connector) Fits(rel *decoder.Relation) error {
 	t, err := c.stream()
@@ -178,7 +178,7 @@ func (c *connector) Delivered() *dedup.Since {
 	return since
 }
 
-func (c *connector) TopicsOfRows(ctx context.Context, defs []*slot.Definition) (map[string]bool, error) {
+func (c *connector) TopicsOfRows(ctx context.Context, defs []*catalog.Definition) (map[string]bool, error) {
 	stream, err := c.stream()
 	if err != nil {
 		return nil, err

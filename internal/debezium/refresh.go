@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/column"
+	"github.com/walpost/walpost/internal/debezium/columninfo"
 )
 
 // Refresh implements route.CatalogPlan.
@@ -44,7 +44,7 @@ func (t *Translator) refreshExtras(ctx context.Context, rel *decoder.Relation) e
 // the stream, so a column that has been dropped, renamed or given another type keeps its known facts.
 func (t *Translator) rereadFacts(ctx context.Context, rel *decoder.Relation, known []column.Info) (facts []column.Info, changed bool, err error) {
 	current, err := t.look(ctx, rel)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+	if err != nil && !errors.Is(err, columninfo.ErrNotFound) {
 		return nil, false, err
 	}
 	facts = slices.Clone(known)

@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	fake "github.com/walpost/walpost/internal/testkit/registry"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // registryConverter returns a converter of a registry at url. Options are names and values.
@@ -116,9 +116,9 @@ func TestLookAheadLeavesNoTrace(t *testing.T) {
 	must.OK(t, err)
 	outbox, err := Start(t.Context(), tr.opt)
 	must.OK(t, err)
-	def, err := slot.FindTable(t.Context(), testkit.Connect(t, dsn), slot.Table{Schema: "public", Name: "out"})
+	def, err := catalog.FindTable(t.Context(), testkit.Connect(t, dsn), catalog.Table{Schema: "public", Name: "out"})
 	must.OK(t, err)
-	topics, err := outbox.Predecessor.TopicsOfRows(t.Context(), []*slot.Definition{def})
+	topics, err := outbox.Predecessor.TopicsOfRows(t.Context(), []*catalog.Definition{def})
 	if err != nil || len(topics) != 1 || len(schemas.Schemas()) > 0 {
 		t.Fatalf("topics %v, schemas %v, %v", topics, schemas.Schemas(), err)
 	}

@@ -16,8 +16,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/column"
+	"github.com/walpost/walpost/internal/debezium/columninfo"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/registry"
@@ -27,7 +27,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Options of a Translator.
@@ -36,11 +36,11 @@ type Options struct {
 	Application string
 	Spec        *connectorconfig.Spec
 	Slot        string
-	Tables      []slot.Table // instead of what the connector's lists select
-	Look        bool         // makes nothing that is missing
-	JavaVersion int          // whose text of numbers is reproduced
-	TimeZone    string       // retention.time_zone
-	ExpandLimit int64        // of each kafkaconnect.Budget; zero: none
+	Tables      []catalog.Table // instead of what the connector's lists select
+	Look        bool            // makes nothing that is missing
+	JavaVersion int             // whose text of numbers is reproduced
+	TimeZone    string          // retention.time_zone
+	ExpandLimit int64           // of each kafkaconnect.Budget; zero: none
 	// Allow lists the topics that may be written to, as names or patterns with *, ?
 	// and [a-z]; any when it is empty.
 	Allow []string
@@ -77,9 +77,9 @@ type Translator struct {
 // adoptedTables are the outbox tables that all translators of a connector know.
 type adoptedTables struct {
 	mu     sync.Mutex
-	tables []slot.Table // add appends to them
+	tables []catalog.Table // add appends to them
 	names  []string
-	index  map[slot.Table]int
+	index  map[catalog.Table]int
 	known  [][]column.Info // of the tables, as they were last seen
 }
 
@@ -100,7 +100,7 @@ func newTranslator(opt Options, adopted *adoptedTables, streams bool) (t *Transl
 	return t, err
 }
 
-func (t *adoptedTables) add(table slot.Table, columns []column.Info) {
+func (t *adoptedTables) add(table catalog.Table, columns []column.Info) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, known := t.index[table]; !known { // the stream and the Selector can find it at the same time
@@ -145,7 +145,7 @@ func newRouter(opt Options, caller *kafkaconnect.Caller) (*router.Router, error)
 }
 
 // Selected are the tables that were found, and those that were adopted since.
-func (t *adoptedTables) Selected() []slot.Table {
+func (t *adoptedTables) Selected() []catalog.Table {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Clip(t.tables)
@@ -155,7 +155,7 @@ func (t *adoptedTables) Selected() []slot.Table {
 func (t *adoptedTables) Lookup(schema, name string) (int, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	i, ok := t.index[slot.Table{Schema: schema, Name: name}]
+	i, ok := t.index[catalog.Table{Schema: schema, Name: name}]
 	return i, ok
 }
 
@@ -168,15 +168,15 @@ func (t *adoptedTables) Tables() []string {
 
 // Adopt implements route.Adopter: Debezium, too, asks its lists about a table when its first row comes.
 func (t *Translator) Adopt(ctx context.Context, rel *decoder.Relation, schema, name string) (bool, error) {
-	table := slot.Table{Schema: schema, Name: name}
-	if own := (slot.Table{Schema: rel.Namespace, Name: rel.Name}); !t.captured(table) && len(t.opt.Spec.TableInclude) > 0 {
+	table := catalog.Table{Schema: schema, Name: name}
+	if own := (catalog.Table{Schema: rel.Namespace, Name: rel.Name}); !t.captured(table) && len(t.opt.Spec.TableInclude) > 0 {
 		table = own // a partition that is published under its own name
 	}
 	if !t.captured(table) || t.selection.Fate(table) != router.Routed || start.Serves(table, t.opt.Spec) {
 		return false, nil
 	}
 	columns, err := t.look(ctx, rel)
-	if errors.Is(err, catalog.ErrNotFound) {
+	if errors.Is(err, columninfo.ErrNotFound) {
 		columns, err = t.likely(rel), nil
 	}
 	if err != nil {
@@ -194,7 +194,7 @@ func (t *Translator) Adopt(ctx context.Context, rel *decoder.Relation, schema, n
 }
 
 // isDamagedOutbox reports whether a table that the router cannot use is an outbox, whose rows belong in the quarantine.
-func (t *Translator) isDamagedOutbox(table slot.Table, rel *decoder.Relation) bool {
+func (t *Translator) isDamagedOutbox(table catalog.Table, rel *decoder.Relation) bool {
 	names := make([]string, len(rel.Columns))
 	for i, c := range rel.Columns {
 		names[i] = c.Name
@@ -307,7 +307,7 @@ func (t *Translator) ConvertHeader(text []byte) []byte { return t.router.Convert
 func (t *Translator) Fits(rel *decoder.Relation) error {
 	table, ok := t.Lookup(rel.Namespace, rel.Name)
 	if !ok {
-		return fmt.Errorf("table %s is not captured by the connector", slot.Table{Schema: rel.Namespace, Name: rel.Name})
+		return fmt.Errorf("table %s is not captured by the connector", catalog.Table{Schema: rel.Namespace, Name: rel.Name})
 	}
 	_, err := t.router.Compile(rel, describe(rel, t.columnsOf(table)))
 	return err
@@ -348,7 +348,7 @@ func (t *Translator) columns(ctx context.Context, rel *decoder.Relation, table i
 	case err == nil:
 		keepNullable(columns, t.columnsOf(table))
 		t.rememberColumns(table, columns)
-	case errors.Is(err, catalog.ErrNotFound):
+	case errors.Is(err, columninfo.ErrNotFound):
 		return t.columnsOf(table), nil // it is gone; this is what it was
 	}
 	return columns, err

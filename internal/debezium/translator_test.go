@@ -23,7 +23,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -102,7 +102,7 @@ func startTranslator(t *testing.T, change func(*Options), statements ...string) 
 // row is an insert into a table as the stream brings it.
 func row(t *testing.T, dsn, table, aggregateType string) *decoder.Change {
 	t.Helper()
-	def, err := slot.FindTable(t.Context(), testkit.Connect(t, dsn), slot.Table{Schema: "public", Name: table})
+	def, err := catalog.FindTable(t.Context(), testkit.Connect(t, dsn), catalog.Table{Schema: "public", Name: table})
 	must.OK(t, err)
 	rel := &decoder.Relation{OID: def.OID, Namespace: "public", Name: table}
 	for _, c := range def.Columns {
@@ -159,7 +159,7 @@ func TestTranslator(t *testing.T) {
 // none is refused.
 func TestTranslatorTables(t *testing.T) {
 	t.Parallel()
-	tr, _, err := startTranslator(t, func(o *Options) { o.Tables = []slot.Table{{Schema: "public", Name: "second"}} })
+	tr, _, err := startTranslator(t, func(o *Options) { o.Tables = []catalog.Table{{Schema: "public", Name: "second"}} })
 	must.OK(t, err)
 	if diff := cmp.Diff([]string{"public.second"}, tr.Tables()); diff != "" {
 		t.Error(diff)
@@ -167,7 +167,7 @@ func TestTranslatorTables(t *testing.T) {
 	if _, _, err := startTranslator(t, func(o *Options) { o.Allow = []string{"["} }); err == nil {
 		t.Error("a broken pattern was taken")
 	}
-	if _, _, err := startTranslator(t, func(o *Options) { o.Tables = []slot.Table{{Schema: "public", Name: "gone"}} }); err == nil {
+	if _, _, err := startTranslator(t, func(o *Options) { o.Tables = []catalog.Table{{Schema: "public", Name: "gone"}} }); err == nil {
 		t.Error("a table that does not exist was taken")
 	}
 }
@@ -191,9 +191,9 @@ func TestNamed(t *testing.T) {
 				o.Spec.Router.TopicReplace, o.Spec.Router.After = "${routedByValue}", test.after
 			}, "insert into out select gen_random_uuid(), 'order', n, 'x', '{}' from generate_series(1, 3) n", "insert into second values (gen_random_uuid(), 'payment', 1, 'x', '{}')")
 			must.OK(t, err)
-			var tables []*slot.Definition
+			var tables []*catalog.Definition
 			for _, table := range tr.Selected() {
-				def, err := slot.FindTable(t.Context(), testkit.Connect(t, dsn), table)
+				def, err := catalog.FindTable(t.Context(), testkit.Connect(t, dsn), table)
 				must.OK(t, err)
 				tables = append(tables, def)
 			}
@@ -281,7 +281,7 @@ func TestExtrasAreCaptured(t *testing.T) {
 	}{
 		"all tables": {func(*Options) {}, "app.public.second", "app.other.second"},
 		"a list":     {func(o *Options) { o.Spec.TableInclude = []string{"public.out", "other.second"} }, "", "app.other.second"},
-		"named":      {func(o *Options) { o.Tables = []slot.Table{{Schema: "public", Name: "out"}} }, "", ""},
+		"named":      {func(o *Options) { o.Tables = []catalog.Table{{Schema: "public", Name: "out"}} }, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -408,7 +408,7 @@ func TestCommandsSeeTablesThatAStartAdds(t *testing.T) {
 	must.OK(t, err)
 	testkit.Exec(t, dsn, "alter publication p drop table second")
 	selected, err := NewOutbox(tr.opt).Select(t.Context(), testkit.Connect(t, dsn))
-	if err != nil || len(selected.Tables) != 2 || len(selected.Published) != 1 || !errors.Is(selected.Problem, slot.ErrPublication) {
+	if err != nil || len(selected.Tables) != 2 || len(selected.Published) != 1 || !errors.Is(selected.Problem, catalog.ErrPublication) {
 		t.Errorf("got %+v, %v", selected, err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // The server describes a table before its first row, and again after every change of the
@@ -92,11 +92,11 @@ func (t *term) leftOut(ctx context.Context, c *decoder.Change) error {
 // publishedOID returns the OID of a relation, or for a partition that of the published table above it.
 func (t *term) publishedOID(ctx context.Context, rel *decoder.Relation) uint32 {
 	now := t.publication.current()
-	if now == nil || slices.ContainsFunc(now.Tables, func(table slot.PublishedTable) bool { return table.OID == rel.OID }) {
+	if now == nil || slices.ContainsFunc(now.Tables, func(table catalog.PublishedTable) bool { return table.OID == rel.OID }) {
 		return rel.OID
 	}
 	root, _, exists, err := t.monitor.Root(ctx, rel.OID)
-	if i := slices.IndexFunc(now.Tables, func(table slot.PublishedTable) bool { return table.Table == root }); i >= 0 && exists && err == nil {
+	if i := slices.IndexFunc(now.Tables, func(table catalog.PublishedTable) bool { return table.Table == root }); i >= 0 && exists && err == nil {
 		return now.Tables[i].OID
 	}
 	return rel.OID

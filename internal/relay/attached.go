@@ -8,12 +8,13 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // noteAttached records the gaps of the partitions that were attached between the check last and the position end. The
 // rows that a cursor has passed wait for an operator, because they may be history. The later rows that PostgreSQL 14
 // omits are backfilled automatically, once a session has begun after the attachment.
-func (p *publication) noteAttached(now *slot.Published, last slot.Looked, end pglogrepl.LSN) {
+func (p *publication) noteAttached(now *catalog.Published, last catalog.Looked, end pglogrepl.LSN) {
 	for _, t := range now.Tables {
 		if t.Attached == nil {
 			continue
@@ -37,7 +38,7 @@ func (p *publication) noteAttached(now *slot.Published, last slot.Looked, end pg
 }
 
 // partitionGap returns a gap that covers only one partition of t.
-func partitionGap(t slot.PublishedTable, partition slot.Partition, from, to pglogrepl.LSN) checkpoint.Gap {
+func partitionGap(t catalog.PublishedTable, partition catalog.Partition, from, to pglogrepl.LSN) checkpoint.Gap {
 	return checkpoint.Gap{
 		From: from, To: to, Reason: checkpoint.PublicationChanged, Only: true, OfPartition: true,
 		Tables: []string{entry(t.OID, t.Table), entry(partition.OID, partition.Table)},
@@ -56,7 +57,7 @@ func (p *publication) restartAfter(gap checkpoint.Gap) {
 // restartAfterStored calls restartAfter for the gaps that may be those of an attachment which the last relay has not passed.
 func (p *publication) restartAfterStored(stored *checkpoint.Checkpoint, found slot.Found) {
 	if p.current() != nil || stored == nil || !found.Info.OmitsAttached() ||
-		!slices.ContainsFunc(found.Published.Tables, func(t slot.PublishedTable) bool { return t.Partitioned }) {
+		!slices.ContainsFunc(found.Published.Tables, func(t catalog.PublishedTable) bool { return t.Partitioned }) {
 		return
 	}
 	for _, gap := range stored.Gaps {

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/relay/audit"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // attachedPartitions passes the pending comparisons of attached partitions from the monitor to the relay, and their
@@ -26,11 +26,11 @@ type attachedPartitions struct {
 }
 
 // follow takes the pending partitions of a new check, and forgets the comparisons that this check has accepted.
-func (a *attachedPartitions) follow(pending []slot.Partition) {
+func (a *attachedPartitions) follow(pending []catalog.Partition) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.links, func(oid uint32, link int64) bool {
-		return !slices.ContainsFunc(pending, func(p slot.Partition) bool { return p.OID == oid && p.Link == link })
+		return !slices.ContainsFunc(pending, func(p catalog.Partition) bool { return p.OID == oid && p.Link == link })
 	})
 	if len(pending) > 0 {
 		trySend(a.due, struct{}{})
@@ -38,7 +38,7 @@ func (a *attachedPartitions) follow(pending []slot.Partition) {
 }
 
 // finish records that a partition's comparison is over.
-func (a *attachedPartitions) finish(p slot.Partition) {
+func (a *attachedPartitions) finish(p catalog.Partition) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.links == nil {
@@ -84,7 +84,7 @@ func (r *Relay) compareAttached(ctx context.Context) {
 }
 
 // comparePartition compares a partition of t, and reports whether that comparison is over.
-func (r *Relay) comparePartition(ctx context.Context, check *audit.AttachedPartition, t slot.PublishedTable, p slot.Partition) bool {
+func (r *Relay) comparePartition(ctx context.Context, check *audit.AttachedPartition, t catalog.PublishedTable, p catalog.Partition) bool {
 	if ctx.Err() != nil || !r.confirmer.OnProvenStream() || check.AwaitsBackfill(p) {
 		return false
 	}

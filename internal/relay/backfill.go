@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // backfill runs the next due backfill in a term of its own, before the stream. If the relay is killed
@@ -112,7 +113,7 @@ func (t *term) planBackfill(ctx context.Context) (plan backfill.Plan, due bool, 
 		return plan, false, nil
 	}
 	large, err := t.backfills.TooLarge(ctx, plan)
-	if _, definite := errors.AsType[*slot.Error](err); definite || len(large) == 0 && err == nil {
+	if _, definite := errors.AsType[*catalog.Error](err); definite || len(large) == 0 && err == nil {
 		return plan, true, nil // the backfill reports what is wrong with the tables
 	}
 	if err != nil {
@@ -149,7 +150,7 @@ func (t *term) runBackfill(intake, delivery context.Context, streamed *term, pla
 		t.backfills.StopWaiting(intake)
 		return 0, nil
 	}
-	if _, definite := errors.AsType[*slot.Error](err); definite && !errors.Is(err, slot.ErrInUse) {
+	if _, definite := errors.AsType[*catalog.Error](err); definite && !errors.Is(err, catalog.ErrInUse) {
 		return 0, t.cannotBackfill(intake, plan.Gaps, err)
 	}
 	if err != nil {
@@ -294,7 +295,7 @@ func (t *term) noteSwaps(ctx context.Context, rows backfill.Rows) error {
 	}
 	for _, gap := range gaps {
 		gap.Lengthened = true // no new gap
-		gap.Tables = replacedIn(&slot.ReplacedError{Tables: tables})
+		gap.Tables = replacedIn(&catalog.ReplacedError{Tables: tables})
 		if err := t.opt.Store.NoteGap(call, gap); err != nil {
 			return err
 		}
@@ -304,7 +305,7 @@ func (t *term) noteSwaps(ctx context.Context, rows backfill.Rows) error {
 
 // backfillFailed leaves the gaps to the operator if another attempt would fail alike. Otherwise it returns err.
 func (t *term) backfillFailed(ctx context.Context, gaps []checkpoint.Gap, err error) error {
-	if errors.Is(err, slot.ErrTable) || classify(err).reason == health.MappingMismatch {
+	if errors.Is(err, catalog.ErrTable) || classify(err).reason == health.MappingMismatch {
 		return t.cannotBackfill(ctx, gaps, err) // a row that cannot be read, or a table without a column
 	}
 	if silent, ok := errors.AsType[*dedup.SkippedError](err); ok { // all events of these partitions would be sent again
@@ -377,8 +378,8 @@ func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {
 // followsReplaced reports whether one of a gap's own tables took the name of an older one, whose events the stream may
 // still have. They are over when the stream's next row is of the new table. A gap of several tables does not wait as a
 // whole, because the stream would pass the others' missing events: see tablesToPostpone.
-func followsReplaced(g checkpoint.Gap, known []string, now *slot.Published, next uint32) bool {
+func followsReplaced(g checkpoint.Gap, known []string, now *catalog.Published, next uint32) bool {
 	tables := successorsIn(g, known, now)
-	isNext := func(t slot.PublishedTable) bool { return t.OID == next }
+	isNext := func(t catalog.PublishedTable) bool { return t.OID == next }
 	return len(tables) > 0 && !coversSeveral(g, now) && !slices.ContainsFunc(tables, isNext)
 }

@@ -21,6 +21,8 @@ import (
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // refilling is a store whose gap an operator wants filled.
@@ -39,9 +41,9 @@ func (l refilling) close() error {
 // noRows is a table without rows.
 type noRows struct{ history slot.History }
 
-func (n noRows) Tables() []*slot.Definition { return nil }
-func (n noRows) Taken() time.Time           { return time.Now() }
-func (n noRows) Rows(context.Context, *slot.Definition, func([][]byte, *slot.Long) error) error {
+func (n noRows) Tables() []*catalog.Definition { return nil }
+func (n noRows) Taken() time.Time              { return time.Now() }
+func (n noRows) Rows(context.Context, *catalog.Definition, func([][]byte, *tablescan.Long) error) error {
 	return nil
 }
 func (n noRows) Start() pglogrepl.LSN                      { return n.history.LSN }
@@ -51,28 +53,28 @@ func (n noRows) Refused(backfill.Selection) *problem.Error { return nil }
 
 func (n noRows) Beyond() string                            { return "" }
 func (n noRows) Emptied(backfill.Selection) *problem.Error { return nil }
-func (n noRows) Replaced(context.Context, string, []*slot.Definition) ([]slot.Table, error) {
+func (n noRows) Replaced(context.Context, string, []*catalog.Definition) ([]catalog.Table, error) {
 	return nil, nil
 }
-func (n noRows) Unread(context.Context) ([]slot.Table, error)  { return nil, nil }
-func (n noRows) Above(context.Context, string) (string, error) { return "", nil }
+func (n noRows) Unread(context.Context) ([]catalog.Table, error) { return nil, nil }
+func (n noRows) Above(context.Context, string) (string, error)   { return "", nil }
 func (n noRows) Written(context.Context, string, string, bool) (written, known bool, err error) {
 	return false, true, nil
 }
 
-func (noRows) Anchor(context.Context, *slot.Definition, []string) (slot.Anchor, error) {
-	return slot.Anchor{}, nil
+func (noRows) Anchor(context.Context, *catalog.Definition, []string) (tablescan.Anchor, error) {
+	return tablescan.Anchor{}, nil
 }
 
-func (noRows) Narrow(context.Context, *slot.Definition, slot.Narrowing) (slot.Narrowed, error) {
-	return slot.ByID, nil
+func (noRows) Narrow(context.Context, *catalog.Definition, tablescan.Narrowing) (tablescan.Narrowed, error) {
+	return tablescan.ByID, nil
 }
 
-func (noRows) TimeColumn(context.Context, *slot.Definition) (slot.TimeColumn, error) {
-	return slot.TimeColumn{Index: -1}, nil
+func (noRows) TimeColumn(context.Context, *catalog.Definition) (tablescan.TimeColumn, error) {
+	return tablescan.TimeColumn{Index: -1}, nil
 }
 
-func (noRows) Survey(context.Context, *slot.Definition) (backfill.Survey, error) {
+func (noRows) Survey(context.Context, *catalog.Definition) (backfill.Survey, error) {
 	return backfill.Survey{Topics: map[string]bool{"t": true, "other": true}}, nil
 }
 
@@ -93,15 +95,15 @@ type oneRow struct {
 	relay *Relay
 }
 
-func (oneRow) Tables() []*slot.Definition {
-	def := &slot.Definition{Table: slot.Table{Schema: "public", Name: "outbox_events"}, OID: relationOID}
+func (oneRow) Tables() []*catalog.Definition {
+	def := &catalog.Definition{Table: catalog.Table{Schema: "public", Name: "outbox_events"}, OID: relationOID}
 	for _, name := range columns {
-		def.Columns = append(def.Columns, slot.Column{Name: name, TypeOID: 25})
+		def.Columns = append(def.Columns, catalog.Column{Name: name, TypeOID: 25})
 	}
-	return []*slot.Definition{def}
+	return []*catalog.Definition{def}
 }
 
-func (o oneRow) Rows(_ context.Context, _ *slot.Definition, each func([][]byte, *slot.Long) error) error {
+func (o oneRow) Rows(_ context.Context, _ *catalog.Definition, each func([][]byte, *tablescan.Long) error) error {
 	if o.relay.current().pump.wait.Load() == nil {
 		o.t.Error("the relay counts as dead when Kafka does not take the rows for long")
 	}
@@ -172,7 +174,7 @@ func TestStreamGoesOnAfterARefill(t *testing.T) {
 			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: b.confirmed()}}
 		})
 		open := b.relay.opt.Source.Open
-		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (Stream, error) {
+		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *catalog.Published, consumer streaming.Consumer) (Stream, error) {
 			b.mu.Lock()
 			b.slotAt = 100 // the server keeps what is confirmed when it likes
 			b.mu.Unlock()
@@ -226,7 +228,7 @@ func TestRefillWaitsForKafka(t *testing.T) {
 			b.fault = err
 			b.notify()
 		}
-		fail(&slot.Error{Kind: slot.ErrPublication, Text: "no publication", At: 500})
+		fail(&catalog.Error{Kind: catalog.ErrPublication, Text: "no publication", At: 500})
 		b.await("the end of the session", func() bool { return b.relay.current().taken.Load() == 600 })
 		fail(nil)
 		b.await("Kafka as the reason", func() bool { return b.relay.Snapshot().Reason == health.TopicMissing })
@@ -263,7 +265,7 @@ func TestBackfillAfterASwapWithASlowStart(t *testing.T) {
 			opened.Store(true)
 			return noRows{slot.History{SystemID: "7000", Timeline: 1, LSN: 100}}
 		})
-		b.tables.Tables = []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "outbox_events"}, OID: 2}}
+		b.tables.Tables = []catalog.PublishedTable{{Table: catalog.Table{Schema: "public", Name: "outbox_events"}, OID: 2}}
 		b.start()
 		b.await("the backfill", opened.Load)
 	})
@@ -281,7 +283,7 @@ func TestStreamsAfterARestoreBeforeASwap(t *testing.T) {
 		})
 		l.loaded.Tables = []string{"1 public.outbox_events"}
 		l.claimed.Tables = l.loaded.Tables
-		b.tables.Tables = []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "outbox_events"}, OID: 2}}
+		b.tables.Tables = []catalog.PublishedTable{{Table: catalog.Table{Schema: "public", Name: "outbox_events"}, OID: 2}}
 		b.start()
 		_, end := b.commit(row{"1", "a", "new"})
 		b.awaitConfirmed(end)
@@ -363,8 +365,8 @@ func TestTableFromAnotherSlot(t *testing.T) {
 func TestI2OnlyOwnReplacementsDelayAGap(t *testing.T) {
 	t.Parallel()
 	known := []string{"1 public.a", "2 public.a", "3 public.b"}
-	now := &slot.Published{Tables: []slot.PublishedTable{
-		{Table: slot.Table{Schema: "public", Name: "a"}, OID: 2}, {Table: slot.Table{Schema: "public", Name: "b"}, OID: 3},
+	now := &catalog.Published{Tables: []catalog.PublishedTable{
+		{Table: catalog.Table{Schema: "public", Name: "a"}, OID: 2}, {Table: catalog.Table{Schema: "public", Name: "b"}, OID: 3},
 	}}
 	for name, tt := range map[string]struct {
 		gap     checkpoint.Gap
@@ -381,7 +383,7 @@ func TestI2OnlyOwnReplacementsDelayAGap(t *testing.T) {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}
-	onlyA := &slot.Published{Tables: now.Tables[:1]}
+	onlyA := &catalog.Published{Tables: now.Tables[:1]}
 	if !followsReplaced(checkpoint.Gap{Entries: known[:1]}, known, onlyA, 0) || followsReplaced(checkpoint.Gap{Entries: known[1:]}, known, onlyA, 0) {
 		t.Error("a gap of the only table must wait exactly if that table was replaced during the gap")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // ackingSink prepares the acknowledgement of the last record, and keeps nothing.
@@ -32,7 +33,7 @@ func loop(t testing.TB, withQuarantine bool) (next func()) {
 	}
 	acks := make([]sink.Ack, 1)
 	r.pump.sink = &ackingSink{acks: acks}
-	r.pump.beginSession(slot.History{}, &slot.Published{}, false)
+	r.pump.beginSession(slot.History{}, &catalog.Published{}, false)
 	take := func(data []byte) {
 		c, err := r.pump.decoder.Decode(0, data)
 		if err == nil {

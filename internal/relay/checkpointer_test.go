@@ -27,6 +27,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // left is a store and a sink that recovers; it writes down what is asked of it.
@@ -364,7 +365,7 @@ func withLeft(t *testing.T, l *left) *bench {
 	b.useKafka(leftKafka{l})
 	b.useStore(l)
 	open := b.relay.opt.Source.Open
-	b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (Stream, error) {
+	b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *catalog.Published, consumer streaming.Consumer) (Stream, error) {
 		if err := begin.Before(); err != nil {
 			return nil, err
 		}
@@ -523,7 +524,7 @@ func TestNothingIsSavedBeforeTheClaim(t *testing.T) {
 		l.mu.Lock()
 		register := l.plan.Register
 		l.mu.Unlock()
-		b.refuse(slot.ErrInUse)
+		b.refuse(catalog.ErrInUse)
 		b.cut()
 		b.await("the look after the loss", func() bool {
 			calls := l.noted()
@@ -766,13 +767,13 @@ func (r *Relay) holdCheckpoint() {
 // TestMissingCheckpointIsLoggedOnlyWithSlot: before init, the relay reports only the missing slot.
 func TestMissingCheckpointIsLoggedOnlyWithSlot(t *testing.T) {
 	t.Parallel()
-	for slotError, want := range map[error]int{nil: 1, slot.ErrInUse: 1, slot.ErrNotFound: 0} {
+	for slotError, want := range map[error]int{nil: 1, catalog.ErrInUse: 1, slot.ErrNotFound: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			core, logs := observer.New(zap.WarnLevel)
 			b := setupWithLog(t, zap.New(core))
 			b.useStore(&left{unreadable: checkpoint.ErrNoStore})
 			if slotError != nil {
-				b.refuse(&slot.Error{Kind: slotError})
+				b.refuse(&catalog.Error{Kind: slotError})
 			}
 			b.start()
 			time.Sleep(3 * time.Second)

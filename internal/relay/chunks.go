@@ -16,7 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // The initial snapshot is published in chunks. After each one the relay waits until nothing is in flight, and stores the
@@ -120,13 +121,13 @@ func partitionOf(p stored.SnapshotPartition) sink.Partition {
 }
 
 // Rows reads a table, and closes a chunk before each row that does not belong to it.
-func (c *chunks) Rows(ctx context.Context, table *slot.Definition, each func([][]byte, *slot.Long) error) error {
+func (c *chunks) Rows(ctx context.Context, table *catalog.Definition, each func([][]byte, *tablescan.Long) error) error {
 	if !c.begun {
 		c.begun = true
 		c.noteEnds() // what the scan has found belongs to no chunk
 	}
 	size := cmp.Or(c.t.opt.ChunkRows, chunkRows)
-	return c.Initial.Rows(ctx, table, func(row [][]byte, long *slot.Long) error {
+	return c.Initial.Rows(ctx, table, func(row [][]byte, long *tablescan.Long) error {
 		if c.rows == 0 && c.progress.Rows == 0 && !c.t.checkpointer.Disabled() {
 			_ = c.t.saveSnapshotProgress(ctx, c.progress.String()) // status shows the total; save reports a lasting failure
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // action is what follows a session's end.
@@ -87,7 +88,7 @@ func classify(err error) kind {
 		return kind{waitForSlot, health.WaitingForSlot, health.OnlyPrinted, false}
 	case errors.Is(err, slot.ErrStranger):
 		return kind{waitForSlot, health.WaitingForSlot, health.AnotherProgram, false}
-	case errors.Is(err, slot.ErrInUse):
+	case errors.Is(err, catalog.ErrInUse):
 		return kind{waitForSlot, health.WaitingForSlot, health.SlotInUse, false}
 	case errors.Is(err, slot.ErrNotFound):
 		return kind{giveUp, health.Stopped, health.SlotMissing, false}
@@ -95,17 +96,17 @@ func classify(err error) kind {
 		return kind{giveUp, health.Stopped, health.SlotLost, false}
 	case errors.Is(err, slot.ErrForeign):
 		return kind{giveUp, health.Stopped, health.ForeignHistory, false}
-	case errors.Is(err, slot.ErrUnfit):
+	case errors.Is(err, catalog.ErrUnfit):
 		return kind{giveUp, health.Stopped, health.SlotUnfit, false}
 	case errors.As(err, &gap):
 		return kind{giveUp, health.Stopped, health.Gap, false}
-	case errors.Is(err, slot.ErrPublication):
+	case errors.Is(err, catalog.ErrPublication):
 		return kind{hold, health.Holding, health.Publication, true}
-	case errors.Is(err, slot.ErrTable):
+	case errors.Is(err, catalog.ErrTable):
 		return kind{hold, health.Holding, health.TableUnfit, true}
-	case errors.Is(err, slot.ErrServer):
+	case errors.Is(err, catalog.ErrServer):
 		return kind{hold, health.Holding, health.ServerSetting, true}
-	case errors.Is(err, slot.ErrDenied):
+	case errors.Is(err, catalog.ErrDenied):
 		return kind{hold, health.Holding, health.NotPermitted, false}
 	case errors.Is(err, slot.ErrUnsendable):
 		return kind{holdLong, health.Holding, health.UnsendableRow, false}
@@ -168,7 +169,7 @@ func newUnsendableError(err error, t *decoder.Transaction, noTable bool) *unsend
 	e := &unsendableError{err: err, noTable: noTable}
 	if t != nil {
 		e.commit = t.CommitLSN
-	} else if cause, ok := errors.AsType[*slot.Error](err); ok {
+	} else if cause, ok := errors.AsType[*catalog.Error](err); ok {
 		e.messageEnd = cause.MessageEnd
 	}
 	return e

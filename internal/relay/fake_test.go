@@ -21,6 +21,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // server is a scripted PostgreSQL: a log of transactions that any number of
@@ -41,7 +42,7 @@ type server struct {
 	systemID string
 	name     string // see slot.History
 	fault    error  // of a session that has read all of the log
-	tables   slot.Published
+	tables   catalog.Published
 }
 
 func newServer(t testing.TB) *server {
@@ -120,7 +121,7 @@ func (s *server) keepalive(lsn pglogrepl.LSN) pglogrepl.LSN {
 	return lsn
 }
 
-func (s *server) open(_ context.Context, begin slot.Begin, _ *slot.Published, _ streaming.Consumer) (Stream, error) {
+func (s *server) open(_ context.Context, begin slot.Begin, _ *catalog.Published, _ streaming.Consumer) (Stream, error) {
 	if err := begin.Before(); err != nil {
 		return nil, err
 	}
@@ -267,7 +268,7 @@ func (*stream) HeldUntil() time.Time { return time.Time{} }
 
 func (st *stream) WALEnd() pglogrepl.LSN { return st.start }
 
-func (st *stream) Published() *slot.Published { return &st.server.tables }
+func (st *stream) Published() *catalog.Published { return &st.server.tables }
 
 // Close waits for the server's answer, as the real one does. So a goroutine must be in Receive.
 func (st *stream) Close(ctx context.Context) error {
@@ -381,8 +382,8 @@ func (m *monitor) Run(ctx context.Context) error {
 	<-ctx.Done()
 	return nil
 }
-func (m *monitor) Expect(*slot.Published, *slot.Info) {}
-func (m *monitor) Outlast(slot.PublicationChange)     {}
+func (m *monitor) Expect(*catalog.Published, *slot.Info) {}
+func (m *monitor) Outlast(slot.PublicationChange)        {}
 func (m *monitor) LookBehind(_ context.Context, at pglogrepl.LSN) error {
 	m.looked.Store(uint64(at))
 	return nil
@@ -393,9 +394,9 @@ func (m *monitor) Latest() slot.Observation {
 	}
 	return slot.Observation{}
 }
-func (m *monitor) Root(_ context.Context, oid uint32) (root slot.Table, published, ok bool, err error) {
+func (m *monitor) Root(_ context.Context, oid uint32) (root catalog.Table, published, ok bool, err error) {
 	name, ok := m.roots[oid]
-	return slot.Table{Schema: "public", Name: name}, !m.former[oid], ok, nil
+	return catalog.Table{Schema: "public", Name: name}, !m.former[oid], ok, nil
 }
 
 type noMetrics struct{}

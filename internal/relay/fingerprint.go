@@ -3,6 +3,7 @@ package relay
 import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Until a relay's first session, the monitor has no publication to compare with. The initial snapshot runs before
@@ -20,16 +21,16 @@ func initialFingerprint(rows Initial, stored *checkpoint.Checkpoint, streams, re
 	switch {
 	case !streams: // a new fingerprint would say that a slot is expected
 		return older
-	case slot.LookedAt(older) != nil && (stored.LSN == 0 || resumed): // events since the first attempt may be only in the stream
+	case catalog.LookedAt(older) != nil && (stored.LSN == 0 || resumed): // events since the first attempt may be only in the stream
 		return older
 	}
 	return rows.Fingerprint()
 }
 
 // compareUnsaved records a gap if the publication has changed since a snapshot that could save no checkpoint.
-func (p *publication) compareUnsaved(now *slot.Published, found slot.Found) {
+func (p *publication) compareUnsaved(now *catalog.Published, found slot.Found) {
 	fingerprint := p.mark()
-	looked := slot.LookedAt(fingerprint)
+	looked := catalog.LookedAt(fingerprint)
 	if err := now.ChangedSince(fingerprint); err != nil && looked != nil {
 		gap := checkpoint.Gap{From: looked.LSN, To: found.WALEnd, PublishedBefore: looked.OldestXID}
 		gap.Tables = append(published(now.Tables), replacedIn(err)...)

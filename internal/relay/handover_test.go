@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // busyStore commits an event before the relay's last write to the database.
@@ -55,12 +56,12 @@ func TestStandbyWatchesOnlyAStreamingRelay(t *testing.T) {
 	t.Parallel()
 	const untilFree = 100 * time.Millisecond
 	for name, test := range map[string]struct {
-		held     *slot.Error
+		held     *catalog.Error
 		sessions int // when the watch has returned
 	}{
-		"streaming relay":     {&slot.Error{Kind: slot.ErrInUse, SQLState: pgerrcode.ObjectInUse}, 1},
-		"relay in a backfill": {&slot.Error{Kind: slot.ErrInUse}, 0},
-		"another program":     {&slot.Error{Kind: slot.ErrStranger, SQLState: pgerrcode.ObjectInUse}, 0},
+		"streaming relay":     {&catalog.Error{Kind: catalog.ErrInUse, SQLState: pgerrcode.ObjectInUse}, 1},
+		"relay in a backfill": {&catalog.Error{Kind: catalog.ErrInUse}, 0},
+		"another program":     {&catalog.Error{Kind: slot.ErrStranger, SQLState: pgerrcode.ObjectInUse}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -84,7 +85,7 @@ func TestStandbyWatchesOnlyAStreamingRelay(t *testing.T) {
 // records the gap only when it has the slot again, and only if the holder has not accounted for the change.
 func TestI9YieldLeavesThePublicationToTheHolder(t *testing.T) {
 	t.Parallel()
-	before := slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}}
+	before := catalog.Published{Publication: catalog.Publication{Name: "p", OID: 1}, Tables: []catalog.PublishedTable{publishedTable(relationOID, "outbox_events")}}
 	after := before
 	after.OID = 2
 	for name, test := range map[string]struct {
@@ -101,13 +102,13 @@ func TestI9YieldLeavesThePublicationToTheHolder(t *testing.T) {
 				b.tables = before
 				b.start()
 				synctest.Wait()
-				b.refuse(&slot.Error{Kind: slot.ErrInUse})
+				b.refuse(&catalog.Error{Kind: catalog.ErrInUse})
 				b.cut()
 				b.await("a standby", b.relay.WaitsForSlot)
 				synctest.Wait()
 
-				b.monitor.Changed(slot.PublicationChange{Err: slot.ErrPublication, After: 100, Now: &after})
-				b.monitor.Broken(slot.ErrPublication)
+				b.monitor.Changed(slot.PublicationChange{Err: catalog.ErrPublication, After: 100, Now: &after})
+				b.monitor.Broken(catalog.ErrPublication)
 				if s := b.relay.Snapshot(); len(s.Gaps) > 0 || s.Publication != "" {
 					t.Errorf("the standby has the gaps %+v and the fingerprint %q", s.Gaps, s.Publication)
 				}
@@ -133,7 +134,7 @@ func TestI9YieldLeavesThePublicationToTheHolder(t *testing.T) {
 // claimed the checkpoint, as after a freeze. The checkpoint decides whether that change is a gap.
 func TestI9ChangeBeforeTheYield(t *testing.T) {
 	t.Parallel()
-	before := slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}}
+	before := catalog.Published{Publication: catalog.Publication{Name: "p", OID: 1}, Tables: []catalog.PublishedTable{publishedTable(relationOID, "outbox_events")}}
 	after := before
 	after.OID = 2
 	for name, test := range map[string]struct {
@@ -161,7 +162,7 @@ func TestI9ChangeBeforeTheYield(t *testing.T) {
 				b.mu.Lock()
 				b.tables = after
 				b.mu.Unlock()
-				b.monitor.Changed(slot.PublicationChange{Err: slot.ErrPublication, After: 100, Now: &after})
+				b.monitor.Changed(slot.PublicationChange{Err: catalog.ErrPublication, After: 100, Now: &after})
 				time.Sleep(time.Second) // for the next session
 				if s := b.relay.Snapshot(); len(s.Gaps) != test.gaps || s.Publication != after.Mark() {
 					t.Errorf("got the gaps %+v and the fingerprint %q, want %d and the new one", s.Gaps, s.Publication, test.gaps)
@@ -176,16 +177,16 @@ func TestI9YieldWithoutACheckpoint(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := withLeft(t, &left{loaded: leftAt(100), claimed: leftAt(100)})
-		b.tables = slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}}
+		b.tables = catalog.Published{Publication: catalog.Publication{Name: "p", OID: 1}, Tables: []catalog.PublishedTable{publishedTable(relationOID, "outbox_events")}}
 		b.start()
 		synctest.Wait()
 		b.relay.checkpointer.Disable(checkpoint.ErrNoStore)
-		b.refuse(&slot.Error{Kind: slot.ErrInUse})
+		b.refuse(&catalog.Error{Kind: catalog.ErrInUse})
 		b.cut()
 		b.await("a standby", b.relay.WaitsForSlot)
 		synctest.Wait()
 
-		b.monitor.Changed(slot.PublicationChange{Err: slot.ErrPublication, After: 100, Now: &b.tables})
+		b.monitor.Changed(slot.PublicationChange{Err: catalog.ErrPublication, After: 100, Now: &b.tables})
 		if gaps := b.relay.gaps.Open(); len(gaps) != 1 {
 			t.Errorf("got the gaps %+v, want one", gaps)
 		}

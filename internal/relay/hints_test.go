@@ -14,7 +14,7 @@ import (
 
 const root = "../.."
 
-// TestEveryKindHasAHint: the kind of a slot.Error gives the relay its reason. Code that makes such an error gives it a hint. The
+// TestEveryKindHasAHint: the kind of a catalog.Error gives the relay its reason. Code that makes such an error gives it a hint. The
 // hints of the other reasons are checked by TestEveryReasonHasAHint, TestReadiness, and TestEveryErrorHasAHint in package sink.
 func TestEveryKindHasAHint(t *testing.T) {
 	t.Parallel()

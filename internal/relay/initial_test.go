@@ -12,6 +12,8 @@ import (
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // TestSettledWaitsForTheLastAck: a token that is there from before neither ends
@@ -70,7 +72,7 @@ func TestSettledIsBoundedAfterAStop(t *testing.T) {
 // withoutID is a table with a row, and a newer one of the same key that makes no event.
 type withoutID struct{ oneRow }
 
-func (w withoutID) Rows(ctx context.Context, table *slot.Definition, each func([][]byte, *slot.Long) error) error {
+func (w withoutID) Rows(ctx context.Context, table *catalog.Definition, each func([][]byte, *tablescan.Long) error) error {
 	if err := w.oneRow.Rows(ctx, table, each); err != nil {
 		return err
 	}

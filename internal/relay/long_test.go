@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // long appends a transaction with a row that is handed over piece by piece.
@@ -104,7 +105,7 @@ func TestRowTooLargeIsKept(t *testing.T) {
 			clear(store.parts)
 		}
 		p := b.relay.current().pump
-		p.beginSession(slot.History{}, &slot.Published{}, false)
+		p.beginSession(slot.History{}, &catalog.Published{}, false)
 		for _, before := range [][]byte{beginMessage(500), relationMessage()} {
 			if _, err := p.decode(t.Context(), &slot.Message{WALStart: 500, Data: before}); err != nil {
 				t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestAgeAtLeast: where rows do not tell when they were written, the age is no upper bound, and the relay streams all the same.
@@ -51,8 +52,8 @@ func TestAgeBehindBusyServer(t *testing.T) {
 func TestReadyToTakeOver(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	for err, want := range map[error]bool{slot.ErrInUse: true, slot.ErrOnlyPrinted: false, slot.ErrStranger: false} {
-		k := classify(&slot.Error{Kind: err})
+	for err, want := range map[error]bool{catalog.ErrInUse: true, slot.ErrOnlyPrinted: false, slot.ErrStranger: false} {
+		k := classify(&catalog.Error{Kind: err})
 		s := health.Snapshot{State: k.state, Reason: k.reason, At: now, SlotAt: now}
 		s.Sink.LastContact = now
 		if s.Judge(); s.Ready || s.StandbyReady != want {

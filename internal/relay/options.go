@@ -19,7 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Store is the part of checkpoint.Store that the relay uses.
@@ -83,7 +83,7 @@ type Initial interface {
 	backfill.Snapshot
 	// Seek precedes Rows. It continues after an earlier attempt's Bookmark if it can, and else begins at the first row.
 	Seek(ctx context.Context, bookmark string) (resumed bool, err error)
-	// Bookmark, Remaining and Overlaps are those of slot.Pass.
+	// Bookmark, Remaining and Overlaps are those of tablescan.Pass.
 	Bookmark() string
 	Remaining() uint64
 	Overlaps() bool
@@ -143,7 +143,7 @@ type Options struct {
 	CountMissing func(ctx context.Context, since time.Time, before string) (missing int64, err error)
 	// CountMissingIn is CountMissing for the rows of an attached partition, whatever their times. A record that has
 	// expired counts as missing. May be nil.
-	CountMissingIn func(context.Context, slot.Partition) (missing int64, err error)
+	CountMissingIn func(context.Context, catalog.Partition) (missing int64, err error)
 	// KeepRows keeps every cleanup from deleting rows until release is called. May be nil.
 	KeepRows func(context.Context) (release func(), err error)
 	// InDatabase says which events the database has; certain is false where that cannot be told
@@ -175,7 +175,7 @@ type Options struct {
 	// Translator makes the records.
 	Translator route.Translator
 	// Selects reports whether a pattern selects a table of that name. It is nil if the configuration names all tables.
-	Selects func(slot.Table) bool
+	Selects func(catalog.Table) bool
 	// Connector reports that a connector's lists select the tables, and so leave other published ones out on purpose.
 	Connector bool
 	// PresentColumns returns the current columns of a relation's table, or nil if it is dropped. A slot needs it with listed headers.

@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // outboxes are the tables that are or were outbox tables, by their OID, which
@@ -31,14 +31,14 @@ func newOutboxes() *outboxes {
 }
 
 // add notes that the relation is the outbox table of that name.
-func (o *outboxes) add(oid uint32, table int, name slot.Table) {
+func (o *outboxes) add(oid uint32, table int, name catalog.Table) {
 	o.index[oid] = table
 	delete(o.gone, oid)
 	o.note(stored.Table{OID: oid, Name: name.String()})
 }
 
 // entry is how a checkpoint keeps a table.
-func entry(oid uint32, name slot.Table) string {
+func entry(oid uint32, name catalog.Table) string {
 	return stored.Table{OID: oid, Name: name.String()}.String()
 }
 
@@ -46,7 +46,7 @@ func entry(oid uint32, name slot.Table) string {
 func (o *outboxes) recall(entries []string, lookup func(schema, name string) (int, bool)) {
 	for _, entry := range entries {
 		was, err := stored.ParseTable(entry)
-		table, nameErr := slot.ParseTable(was.Name)
+		table, nameErr := catalog.ParseTable(was.Name)
 		if err != nil || nameErr != nil {
 			continue
 		}
@@ -80,11 +80,11 @@ func (o *outboxes) note(table stored.Table) {
 
 // followRenames notes the new names of known tables, so that a table which later takes such a name counts as a
 // replacement. A table keeps its former name if another one has taken that. Safe for concurrent use.
-func (o *outboxes) followRenames(now *slot.Published) {
+func (o *outboxes) followRenames(now *catalog.Published) {
 	byOID := now.ByOID()
 	for _, entry := range o.entries() {
 		was, _ := stored.ParseTable(entry)
-		hasName := func(t slot.PublishedTable) bool { return t.String() == was.Name }
+		hasName := func(t catalog.PublishedTable) bool { return t.String() == was.Name }
 		if t := byOID[was.OID]; t != nil && !hasName(*t) && !slices.ContainsFunc(now.Tables, hasName) {
 			o.note(stored.Table{OID: t.OID, Name: t.String()})
 		}
@@ -100,7 +100,7 @@ func (o *outboxes) entries() []string {
 }
 
 // replacement says whether a table took the name of an older one.
-func replacement(entries []string, t slot.PublishedTable) bool {
+func replacement(entries []string, t catalog.PublishedTable) bool {
 	return backfill.Replaces(entries, stored.Table{OID: t.OID, Name: t.String()})
 }
 

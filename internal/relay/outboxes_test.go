@@ -5,14 +5,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestOutboxes(t *testing.T) {
 	t.Parallel()
 	lookup := func(schema, name string) (int, bool) { return 0, schema == "public" && name == "out" }
 	o := newOutboxes()
-	o.add(20, 0, slot.Table{Schema: "public", Name: "out"})
+	o.add(20, 0, catalog.Table{Schema: "public", Name: "out"})
 	o.recall([]string{"10 public.out", "11 public.before", "20 public.before", "x", "12"}, lookup)
 	if _, ok := o.index[10]; !ok {
 		t.Error("a table that was replaced is forgotten")
@@ -24,7 +24,7 @@ func TestOutboxes(t *testing.T) {
 	if diff := cmp.Diff(want, o.entries()); diff != "" {
 		t.Errorf("the next checkpoint (-want +got):\n%s", diff)
 	}
-	o.add(10, 0, slot.Table{Schema: "public", Name: "out"})
+	o.add(10, 0, catalog.Table{Schema: "public", Name: "out"})
 	if diff := cmp.Diff(want, o.entries()); diff != "" {
 		t.Errorf("again (-want +got):\n%s", diff)
 	}
@@ -32,12 +32,12 @@ func TestOutboxes(t *testing.T) {
 
 func TestReplaced(t *testing.T) {
 	t.Parallel()
-	now := func(oid uint32) *slot.Published {
-		return &slot.Published{Tables: []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "out"}, OID: oid}}}
+	now := func(oid uint32) *catalog.Published {
+		return &catalog.Published{Tables: []catalog.PublishedTable{{Table: catalog.Table{Schema: "public", Name: "out"}, OID: oid}}}
 	}
 	for _, test := range []struct {
 		entries []string
-		now     *slot.Published
+		now     *catalog.Published
 		want    bool
 	}{
 		{[]string{"10 public.out"}, now(10), false},
@@ -54,14 +54,14 @@ func TestReplaced(t *testing.T) {
 
 func TestI2RenamedTableCanBeReplaced(t *testing.T) {
 	t.Parallel()
-	table := func(oid uint32, name string) slot.PublishedTable {
-		return slot.PublishedTable{OID: oid, Table: slot.Table{Schema: "public", Name: name}}
+	table := func(oid uint32, name string) catalog.PublishedTable {
+		return catalog.PublishedTable{OID: oid, Table: catalog.Table{Schema: "public", Name: name}}
 	}
 	o := newOutboxes()
 	o.add(1, 0, table(1, "a").Table)
 	o.add(2, 1, table(2, "b").Table)
-	o.followRenames(&slot.Published{Tables: []slot.PublishedTable{table(1, "a2"), table(2, "b_old"), table(3, "b")}})
-	for _, successor := range []slot.PublishedTable{table(4, "a2"), table(3, "b")} {
+	o.followRenames(&catalog.Published{Tables: []catalog.PublishedTable{table(1, "a2"), table(2, "b_old"), table(3, "b")}})
+	for _, successor := range []catalog.PublishedTable{table(4, "a2"), table(3, "b")} {
 		if !replacement(o.entries(), successor) {
 			t.Errorf("%s replaces none of %v", successor.Table, o.entries())
 		}

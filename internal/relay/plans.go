@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/quarantine"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // tablePlans finds out which outbox table a relation is, and keeps the plans that build its records.
@@ -39,7 +39,7 @@ type tablePlans struct {
 }
 
 // beginSession forgets the last session's plans, and notes the OIDs of the published outbox tables.
-func (p *tablePlans) beginSession(published *slot.Published) {
+func (p *tablePlans) beginSession(published *catalog.Published) {
 	p.byRelation = make(map[*decoder.Relation]route.Plan)
 	p.streams = true
 	p.ownNames = published.OwnNames()
@@ -103,13 +103,13 @@ func (p *tablePlans) find(ctx context.Context, c *decoder.Change) (route.Plan, e
 		return p.compileOutbox(ctx, rel, table)
 	}
 	if table, ok := p.opt.Translator.Lookup(rel.Namespace, rel.Name); ok {
-		p.tables.add(rel.OID, table, slot.Table{Schema: rel.Namespace, Name: rel.Name})
+		p.tables.add(rel.OID, table, catalog.Table{Schema: rel.Namespace, Name: rel.Name})
 		return p.compileOutbox(ctx, rel, table)
 	}
 	if pg.IsDrillSchema(rel.Namespace) {
 		return nil, nil // a publication of all tables includes those of a drill
 	}
-	if former, err := slot.ParseTable(p.tables.gone[rel.OID]); err == nil {
+	if former, err := catalog.ParseTable(p.tables.gone[rel.OID]); err == nil {
 		if plan, err := p.adoptAs(ctx, rel, former); plan != nil || err != nil {
 			return plan, err
 		}
@@ -120,7 +120,7 @@ func (p *tablePlans) find(ctx context.Context, c *decoder.Change) (route.Plan, e
 // findInCatalog is find for a partition, a table that a pattern has yet to adopt, or another application's table.
 func (p *tablePlans) findInCatalog(ctx context.Context, c *decoder.Change) (route.Plan, error) {
 	rel := c.Relation
-	name := slot.Table{Schema: rel.Namespace, Name: rel.Name}
+	name := catalog.Table{Schema: rel.Namespace, Name: rel.Name}
 	root, published, exists, err := p.findRoot(ctx, rel)
 	if err != nil {
 		return nil, err
@@ -172,7 +172,7 @@ func (p *tablePlans) findByColumns(ctx context.Context, c *decoder.Change, exist
 }
 
 // adoptAs returns the plan for a renamed table if the configuration selects its former name, and otherwise nil.
-func (p *tablePlans) adoptAs(ctx context.Context, rel *decoder.Relation, former slot.Table) (route.Plan, error) {
+func (p *tablePlans) adoptAs(ctx context.Context, rel *decoder.Relation, former catalog.Table) (route.Plan, error) {
 	_, err := p.adopt(ctx, rel, former)
 	table, ok := p.opt.Translator.Lookup(former.Schema, former.Name)
 	if ok {
@@ -185,7 +185,7 @@ func (p *tablePlans) adoptAs(ctx context.Context, rel *decoder.Relation, former 
 }
 
 // adopt offers a table to a translator that selects its tables by patterns.
-func (p *tablePlans) adopt(ctx context.Context, rel *decoder.Relation, name slot.Table) (bool, error) {
+func (p *tablePlans) adopt(ctx context.Context, rel *decoder.Relation, name catalog.Table) (bool, error) {
 	adopter, ok := p.opt.Translator.(route.Adopter)
 	if !ok {
 		return false, nil
@@ -227,7 +227,7 @@ func (p *tablePlans) compileOlder(ctx context.Context, rel *decoder.Relation, ta
 
 // findRoot asks the catalog for the topmost partitioned table of a relation. It tries until it has an
 // answer.
-func (p *tablePlans) findRoot(ctx context.Context, rel *decoder.Relation) (root slot.Table, published, exists bool, err error) {
+func (p *tablePlans) findRoot(ctx context.Context, rel *decoder.Relation) (root catalog.Table, published, exists bool, err error) {
 	defer p.wait.Store(p.wait.Swap(forCatalog))
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 	for {
@@ -238,7 +238,7 @@ func (p *tablePlans) findRoot(ctx context.Context, rel *decoder.Relation) (root 
 		p.log.Warn("cannot look up a relation", zap.String("relation", rel.Namespace+"."+rel.Name), zap.Error(err))
 		pg.TellWait(ctx, pg.Describe(err))
 		if err := retry.Wait(ctx, backoff.Next()); err != nil {
-			return slot.Table{}, false, false, err
+			return catalog.Table{}, false, false, err
 		}
 	}
 }

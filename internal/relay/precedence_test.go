@@ -22,6 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestPrecedenceOfReasons combines the conditions of a relay, and checks what it reports.
@@ -185,7 +186,7 @@ var conditions = map[string]func(*scene){
 		tracker := s.relay.current().tracker
 		tracker.Add(tracker.Begin(1, s.now.Add(-time.Minute)))
 	},
-	"publication": func(s *scene) { s.observed.PublicationErr = slot.ErrPublication },
+	"publication": func(s *scene) { s.observed.PublicationErr = catalog.ErrPublication },
 	"standstill":  func(s *scene) { s.observed.Info.Standstill = &slot.Standstill{Since: s.now.Add(-time.Minute)} },
 	"moved":       func(s *scene) { s.kafka.status.Moved = &client.Error{Verdict: client.Verdict{Reason: sink.Moved}} },
 	"unpublished": func(s *scene) { s.observed.SelectionErr = errors.New("a table is not published") },
@@ -211,7 +212,7 @@ var conditions = map[string]func(*scene){
 	},
 	"standby": func(s *scene) {
 		s.relay.confirmer.Detach()
-		s.relay.status.set(s.now.Add(-time.Hour), health.WaitingForSlot, health.SlotInUse, slot.ErrInUse)
+		s.relay.status.set(s.now.Add(-time.Hour), health.WaitingForSlot, health.SlotInUse, catalog.ErrInUse)
 	},
 	"withheld": func(s *scene) { s.stream.heldBack = errors.New("the stream waits for a standby") },
 	"commit":   func(s *scene) { s.store.heldBack = errors.New("a commit waits for a standby") },

@@ -21,6 +21,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // publication knows how the publication has to be, and notes a gap where it has left rows out.
@@ -46,15 +47,15 @@ type publication struct {
 	epoch    atomic.Int64 // of the checkpoint that the last session found
 
 	mu         sync.Mutex
-	expected   *slot.Published // what sessions must agree with
-	growing    *checkpoint.Gap // see passedover.go
-	uncompared string          // the mark that the checkpoint keeps until there is expected; see fingerprint.go
+	expected   *catalog.Published // what sessions must agree with
+	growing    *checkpoint.Gap    // see passedover.go
+	uncompared string             // the mark that the checkpoint keeps until there is expected; see fingerprint.go
 	// unpublished are tables that had the name of an outbox table outside of the publication, since expected was set.
-	unpublished []slot.Unpublished
-	// completeBefore is slot.Published.CompleteBefore.
+	unpublished []catalog.Unpublished
+	// completeBefore is catalog.Published.CompleteBefore.
 	completeBefore string
-	waiting        []slot.WaitingTable // those of expected, with LastPublished
-	retired        []uint32            // see slot.Published.Retired
+	waiting        []catalog.WaitingTable // those of expected, with LastPublished
+	retired        []uint32               // see catalog.Published.Retired
 
 	stateText, markText description
 }
@@ -66,7 +67,7 @@ type description struct {
 }
 
 type descriptionKey struct {
-	published      *slot.Published
+	published      *catalog.Published
 	look           *slot.Info
 	unpublished    int // that list only grows
 	completeBefore string
@@ -96,7 +97,7 @@ func (p *publication) changed(change slot.PublicationChange) {
 	}
 	p.changesEnd.Store(uint64(change.After))
 	if before := change.Before; before != nil && !change.Again {
-		p.noteAttached(change.Now, slot.Looked{LSN: before.CurrentLSN, OldestXID: before.OldestXID}, change.After)
+		p.noteAttached(change.Now, catalog.Looked{LSN: before.CurrentLSN, OldestXID: before.OldestXID}, change.After)
 	}
 	if isolated := !change.Again && p.checkSelected(change); isolated || change.Err == nil {
 		p.set(change.Now)
@@ -134,7 +135,7 @@ func (p *publication) isClaimedByAnother() bool {
 	return err == nil && c.Claims() > p.epoch.Load() && c.Owner != p.opt.Instance && !p.checkpointer.Disabled()
 }
 
-func (p *publication) set(expected *slot.Published) {
+func (p *publication) set(expected *catalog.Published) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.expected, p.uncompared, p.unpublished = expected, "", nil
@@ -154,11 +155,11 @@ func (p *publication) forget() {
 // noteUnpublished keeps the table that an error of a session names as not published. Another table can take its place before
 // the publication is mended, or the relay is started again. Then only this tells that rows are missing (I9).
 func (p *publication) noteUnpublished(ctx context.Context, failed error) {
-	e, ok := errors.AsType[*slot.Error](failed)
+	e, ok := errors.AsType[*catalog.Error](failed)
 	if !ok || e.Unpublished == nil {
 		return
 	}
-	reported := append([]slot.Unpublished{*e.Unpublished}, tables.AllUnpublished(p.monitor.Latest().SelectionErr)...)
+	reported := append([]catalog.Unpublished{*e.Unpublished}, tables.AllUnpublished(p.monitor.Latest().SelectionErr)...)
 	p.mu.Lock()
 	for _, t := range reported {
 		if !slices.Contains(p.unpublished, t) {
@@ -184,7 +185,7 @@ func (p *publication) keepUncompared(mark string) {
 }
 
 // current is what sessions must agree with; nil before the first one, and after a yield.
-func (p *publication) current() *slot.Published {
+func (p *publication) current() *catalog.Published {
 	if p.outdated.Load() {
 		return nil
 	}
@@ -195,7 +196,7 @@ func (p *publication) current() *slot.Published {
 
 // compareCatalog runs before a session streams or gives way to a backfill. The first call, also after a yield, records a
 // gap for each change since the checkpoint was written. The monitor finds the later changes.
-func (p *publication) compareCatalog(now *slot.Published, session *resume) {
+func (p *publication) compareCatalog(now *catalog.Published, session *resume) {
 	p.epoch.Store(session.stored.Claims())
 	if c := session.stored; c != nil && c.SystemID == session.found.SystemID {
 		p.tables.recall(c.Tables, p.opt.Translator.Lookup)
@@ -230,7 +231,7 @@ func (p *publication) compareCatalog(now *slot.Published, session *resume) {
 }
 
 // noteLeftOut notes that rows were left out until the gap's end.
-func (p *publication) noteLeftOut(now *slot.Published, server *slot.Info, gap checkpoint.Gap, why error) {
+func (p *publication) noteLeftOut(now *catalog.Published, server *slot.Info, gap checkpoint.Gap, why error) {
 	gap.Reason, gap.Detail = checkpoint.PublicationChanged, why.Error()
 	p.awaitPassed(server, &gap)
 	p.gaps.Note(gap)
@@ -241,8 +242,8 @@ func (p *publication) noteLeftOut(now *slot.Published, server *slot.Info, gap ch
 
 // notPassedOver says of a table that the last relays did not pass over its rows, or have noted a gap for that. With a
 // connector's configuration they publish each table that its lists select, and leave others out on purpose.
-func (p *publication) notPassedOver(stored *checkpoint.Checkpoint) func(slot.PublishedTable) bool {
-	return func(t slot.PublishedTable) bool {
+func (p *publication) notPassedOver(stored *checkpoint.Checkpoint) func(catalog.PublishedTable) bool {
+	return func(t catalog.PublishedTable) bool {
 		return p.opt.Connector || slices.Contains(stored.Tables, entry(t.OID, t.Table)) || slices.ContainsFunc(stored.Gaps, func(g checkpoint.Gap) bool {
 			return g.Reason == checkpoint.TableUnknown && slices.Contains(g.Tables, t.Table.String())
 		})
@@ -252,14 +253,14 @@ func (p *publication) notPassedOver(stored *checkpoint.Checkpoint) func(slot.Pub
 // replacedIn names the outbox tables whose places others may have taken for a while, as a gap
 // keeps them.
 func replacedIn(err error) (entries []string) {
-	for _, t := range slot.Replaced(err) {
+	for _, t := range catalog.Replaced(err) {
 		entries = append(entries, stored.Table{Name: t.String(), Replaced: true}.String())
 	}
 	return entries
 }
 
 // published are the tables as a checkpoint keeps them.
-func published(tables []slot.PublishedTable) (entries []string) {
+func published(tables []catalog.PublishedTable) (entries []string) {
 	for _, t := range tables {
 		entries = append(entries, entry(t.OID, t.Table))
 	}
@@ -269,7 +270,7 @@ func published(tables []slot.PublishedTable) (entries []string) {
 // noteUnconfigured is called before the relay skips the rows of a table that is published, or was, but not
 // configured. If the table has the columns of an outbox, it notes a gap. With a connector's
 // configuration it does not: that names its tables, and leaves others out on purpose.
-func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relation, table slot.Table, exists bool, at pglogrepl.LSN) {
+func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relation, table catalog.Table, exists bool, at pglogrepl.LSN) {
 	if p.opt.Connector || p.opt.Source.Messages {
 		return
 	}
@@ -309,7 +310,7 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 func (p *publication) endUnconfigured(c *checkpoint.Checkpoint, found slot.Found) {
 	for i := range c.Gaps {
 		gap := &c.Gaps[i]
-		is := func(t slot.PublishedTable) bool { return slices.Contains(gap.Tables, t.Table.String()) }
+		is := func(t catalog.PublishedTable) bool { return slices.Contains(gap.Tables, t.Table.String()) }
 		if gap.Unconfigured() && slices.ContainsFunc(found.Published.Tables, is) {
 			gap.To, gap.Lengthened = found.WALEnd, true
 			p.gaps.Note(*gap)

@@ -19,10 +19,12 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
-func publishedTable(oid uint32, name string) slot.PublishedTable {
-	return slot.PublishedTable{Table: slot.Table{Schema: "public", Name: name}, OID: oid, Membership: oid + 1}
+func publishedTable(oid uint32, name string) catalog.PublishedTable {
+	return catalog.PublishedTable{Table: catalog.Table{Schema: "public", Name: name}, OID: oid, Membership: oid + 1}
 }
 
 // TestI9NewTableHidesNoChange: a table is new in the configuration, and the publication was made anew. The rows that
@@ -32,8 +34,8 @@ func TestI9NewTableHidesNoChange(t *testing.T) {
 	t.Parallel()
 	for name, looked := range map[string]*slot.Info{"": nil, "with a last look": {CurrentLSN: 0x200, OldestXID: "690", NextXID: "700"}} {
 		r := setup(t).relay
-		before := &slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(11, "a")}}
-		now := &slot.Published{Publication: slot.Publication{Name: "p", OID: 2}, Tables: []slot.PublishedTable{publishedTable(11, "a"), publishedTable(12, "b")}}
+		before := &catalog.Published{Publication: catalog.Publication{Name: "p", OID: 1}, Tables: []catalog.PublishedTable{publishedTable(11, "a")}}
+		now := &catalog.Published{Publication: catalog.Publication{Name: "p", OID: 2}, Tables: []catalog.PublishedTable{publishedTable(11, "a"), publishedTable(12, "b")}}
 		r.publication.compareCatalog(now, &resume{
 			term: r.current(), found: slot.Found{SystemID: "7000", WALEnd: 0x900},
 			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, PublishedBefore: "690", Publication: before.MarkAt(looked.Looked())},
@@ -79,14 +81,14 @@ func TestAdoptedTableIsNoGap(t *testing.T) {
 	for _, adopts := range []bool{false, true} {
 		r := setup(t).relay
 		r.opt.Connector = adopts
-		publication := slot.Publication{Name: "p", OID: 1, AllTables: true}
-		before := &slot.Published{Publication: publication, Tables: []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "a"}, OID: 11, Always: true}}}
-		now := &slot.Published{Publication: publication, Tables: append(before.Tables, slot.PublishedTable{
-			Table: slot.Table{Schema: "public", Name: "b"}, OID: 12, Always: true, Made: 695,
+		publication := catalog.Publication{Name: "p", OID: 1, AllTables: true}
+		before := &catalog.Published{Publication: publication, Tables: []catalog.PublishedTable{{Table: catalog.Table{Schema: "public", Name: "a"}, OID: 11, Always: true}}}
+		now := &catalog.Published{Publication: publication, Tables: append(before.Tables, catalog.PublishedTable{
+			Table: catalog.Table{Schema: "public", Name: "b"}, OID: 12, Always: true, Made: 695,
 		})}
 		r.publication.compareCatalog(now, &resume{
 			term: r.current(), found: slot.Found{SystemID: "7000", WALEnd: 0x900},
-			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, Publication: before.MarkAt(&slot.Looked{LSN: 0x200, OldestXID: "690", NextXID: "700"})},
+			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, Publication: before.MarkAt(&catalog.Looked{LSN: 0x200, OldestXID: "690", NextXID: "700"})},
 		})
 		if gaps := r.gaps.Open(); (len(gaps) == 0) != adopts {
 			t.Errorf("with a connector %v: gaps %+v", adopts, gaps)
@@ -184,7 +186,7 @@ func TestI9NewTableJumpsNothing(t *testing.T) {
 		added := checkpoint.Gap{From: 100, To: 1 << 20, Reason: checkpoint.PublicationChanged, Tables: []string{"public.outbox_v2"}}
 		store := unpublished{l, []checkpoint.Gap{added}}
 		b.useStore(store)
-		b.tables.Tables = []slot.PublishedTable{publishedTable(relationOID, "outbox_events"), publishedTable(12, "outbox_v2")}
+		b.tables.Tables = []catalog.PublishedTable{publishedTable(relationOID, "outbox_events"), publishedTable(12, "outbox_v2")}
 		b.unreadableRow(500)
 		b.start()
 		b.await("holding", func() bool { return b.relay.Snapshot().State == health.Holding })
@@ -238,7 +240,7 @@ func TestI9BehindTheNearestGap(t *testing.T) {
 func TestUndecodableBehindASkippedGap(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	gone := &slot.Error{Kind: slot.ErrPublication, At: 500}
+	gone := &catalog.Error{Kind: catalog.ErrPublication, At: 500}
 	if at := b.relay.unpublishedAt(b.relay.current(), gone); at != 500 {
 		t.Errorf("the stream lacks rows at %s", at)
 	}
@@ -273,7 +275,7 @@ func TestI9HiddenColumns(t *testing.T) {
 				b := withLeft(t, l)
 				store := withoutColumns{unpublished{l, []checkpoint.Gap{tc.gap}}}
 				b.useStore(store)
-				b.tables.Tables = []slot.PublishedTable{publishedTable(relationOID, "outbox_events")}
+				b.tables.Tables = []catalog.PublishedTable{publishedTable(relationOID, "outbox_events")}
 				b.commitAt(500, row{"1", "a", "hidden"})
 				b.commitAt(650, row{"2", "a", "behind"})
 				b.start()
@@ -354,8 +356,8 @@ func TestI9ChangeWhileACheckpointIsWritten(t *testing.T) {
 	b := withLeft(t, store.left)
 	b.useStore(store)
 	r := b.relay
-	before := &slot.Published{Publication: slot.Publication{Name: "p", OID: 1}, Tables: []slot.PublishedTable{publishedTable(11, "a")}}
-	now := &slot.Published{Publication: slot.Publication{Name: "p", OID: 2}, Tables: before.Tables}
+	before := &catalog.Published{Publication: catalog.Publication{Name: "p", OID: 1}, Tables: []catalog.PublishedTable{publishedTable(11, "a")}}
+	now := &catalog.Published{Publication: catalog.Publication{Name: "p", OID: 2}, Tables: before.Tables}
 	store.meanwhile = func() {
 		r.publication.changed(slot.PublicationChange{Err: before.Changed(now), Before: &slot.Info{CurrentLSN: 0x300}, After: 0x400, Now: now})
 	}
@@ -376,18 +378,18 @@ type twoTables struct {
 	partitioned bool
 }
 
-func (two twoTables) Tables() (defs []*slot.Definition) {
+func (two twoTables) Tables() (defs []*catalog.Definition) {
 	for i, name := range []string{"outbox_events", "outbox_new"} {
-		def := &slot.Definition{Table: slot.Table{Schema: "public", Name: name}, OID: uint32(20000 + i), Partitioned: two.partitioned && i == 1}
+		def := &catalog.Definition{Table: catalog.Table{Schema: "public", Name: name}, OID: uint32(20000 + i), Partitioned: two.partitioned && i == 1}
 		for _, column := range columns {
-			def.Columns = append(def.Columns, slot.Column{Name: column, TypeOID: 25, TypeMod: -1})
+			def.Columns = append(def.Columns, catalog.Column{Name: column, TypeOID: 25, TypeMod: -1})
 		}
 		defs = append(defs, def)
 	}
 	return defs
 }
 
-func (twoTables) Rows(_ context.Context, def *slot.Definition, each func([][]byte, *slot.Long) error) error {
+func (twoTables) Rows(_ context.Context, def *catalog.Definition, each func([][]byte, *tablescan.Long) error) error {
 	return each([][]byte{[]byte(def.Name), []byte("order"), []byte("a"), []byte("Created"), []byte("of " + def.Name)}, nil)
 }
 
@@ -397,8 +399,8 @@ func (twoTables) Above(_ context.Context, table string) (string, error) {
 }
 
 // Anchor says that the first table may lack rows, and the second one was never truncated.
-func (twoTables) Anchor(_ context.Context, def *slot.Definition, _ []string) (slot.Anchor, error) {
-	return slot.Anchor{NeverTruncated: def.Name == "outbox_new"}, nil
+func (twoTables) Anchor(_ context.Context, def *catalog.Definition, _ []string) (tablescan.Anchor, error) {
+	return tablescan.Anchor{NeverTruncated: def.Name == "outbox_new"}, nil
 }
 
 // complete is a store whose server counts no deleted row. It keeps why a refill failed.

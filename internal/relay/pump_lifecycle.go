@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // activity is what other goroutines may read of a pump.
@@ -45,7 +46,7 @@ func newPump(t *term) *pump {
 }
 
 // beginSession prepares the pump for a session that starts at h. The server describes its relations again on each connection.
-func (p *pump) beginSession(h slot.History, published *slot.Published, needsProof bool) {
+func (p *pump) beginSession(h slot.History, published *catalog.Published, needsProof bool) {
 	p.decoder.Reset()
 	p.plans.beginSession(published)
 	p.proof.pending = needsProof
@@ -64,7 +65,7 @@ func (p *pump) run(intake, delivery context.Context, stream Stream, stored *chec
 	waiting, cancel := withEither(p.wait.keepingErrors(intake), delivery)
 	defer cancel()
 	defer route.BindRegistry(waiting, p.opt.Translator, p.wait.awaitRegistry)()
-	if stored != nil && stored.SystemID == stream.History().SystemID && slot.MarkedOwnNames(stored.Publication) {
+	if stored != nil && stored.SystemID == stream.History().SystemID && catalog.MarkedOwnNames(stored.Publication) {
 		p.plans.ownNames = true // rows of the earlier publication may still be in the WAL
 	}
 	p.plans.backlogEnd = stream.WALEnd()

@@ -10,15 +10,16 @@ import (
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // timeColumnFinder is backfill.Rows.TimeColumn.
-type timeColumnFinder func(context.Context, *slot.Definition) (slot.TimeColumn, error)
+type timeColumnFinder func(context.Context, *catalog.Definition) (tablescan.TimeColumn, error)
 
 // noTimeColumn is the finder of the initial snapshot, whose records get no row time.
-func noTimeColumn(context.Context, *slot.Definition) (slot.TimeColumn, error) {
-	return slot.TimeColumn{Index: -1}, nil
+func noTimeColumn(context.Context, *catalog.Definition) (tablescan.TimeColumn, error) {
+	return tablescan.TimeColumn{Index: -1}, nil
 }
 
 // snapshot starts the term and submits the selected rows, as if one transaction had inserted them.
@@ -82,7 +83,7 @@ type snapshotRun struct {
 }
 
 // submitTable builds and submits the record of each row of a table.
-func (s *snapshotRun) submitTable(ctx context.Context, table *slot.Definition) error {
+func (s *snapshotRun) submitTable(ctx context.Context, table *catalog.Definition) error {
 	c := &s.change
 	c.Relation = rowchange.RelationOf(table)
 	plan, err := s.plans.find(ctx, c)
@@ -100,7 +101,7 @@ func (s *snapshotRun) submitTable(ctx context.Context, table *slot.Definition) e
 		return err
 	}
 	s.dater = rowchange.NewDater(table, column, s.opt.Translator)
-	return s.rows.Rows(ctx, table, func(row [][]byte, long *slot.Long) error {
+	return s.rows.Rows(ctx, table, func(row [][]byte, long *tablescan.Long) error {
 		s.wait.Store(forSink)
 		defer s.wait.Store(forRow)
 		s.turns.Add(1)
@@ -125,7 +126,7 @@ func (s *snapshotRun) submitTable(ctx context.Context, table *slot.Definition) e
 }
 
 // buildRecord builds the record of the current row. long is nil if the row was read whole.
-func (s *snapshotRun) buildRecord(plan route.Plan, long *slot.Long) (publish bool, refusal error) {
+func (s *snapshotRun) buildRecord(plan route.Plan, long *tablescan.Long) (publish bool, refusal error) {
 	if long != nil {
 		return false, rowchange.TooLarge(&s.change, plan)
 	}

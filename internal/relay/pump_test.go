@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // messages is a Translator that publishes logical messages.
@@ -149,7 +150,7 @@ func TestI3StopWhileATableIsLookedUp(t *testing.T) {
 		b := setup(t)
 		s := silent{b.relay.opt.Translator, make(chan struct{})}
 		b.relay.opt.Translator = s
-		b.tables.Tables = append(b.tables.Tables, slot.PublishedTable{Partitioned: true}) // rows of partitions come under their own names
+		b.tables.Tables = append(b.tables.Tables, catalog.PublishedTable{Partitioned: true}) // rows of partitions come under their own names
 		b.start()
 		b.raw(beginMessage(500))
 		b.raw(relation(20003, "outbox_events_detached"))
@@ -256,7 +257,7 @@ func TestI7AlteredTables(t *testing.T) {
 	b := setup(t)
 	b.monitor.roots = map[uint32]string{7: "other"}
 	p := b.relay.current().pump
-	p.beginSession(slot.History{}, &slot.Published{}, false)
+	p.beginSession(slot.History{}, &catalog.Published{}, false)
 	take := func(data []byte) {
 		t.Helper()
 		c, err := b.relay.current().pump.decoder.Decode(500, data)

@@ -22,7 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // tenRefused is a quarantine with ten events.
@@ -140,7 +140,7 @@ func TestNothingIsReleasedBeforeTheClaim(t *testing.T) {
 		if first := b.relay.current(); !first.quarantine.On() || !first.replayed.Load() {
 			t.Fatal("the first session releases nothing")
 		}
-		b.refuse(slot.ErrInUse)
+		b.refuse(catalog.ErrInUse)
 		b.cut()
 		b.await("the look after the loss", b.starting)
 		if next := b.relay.current(); next.quarantine.On() || next.replayed.Load() {

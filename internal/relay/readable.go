@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // A gap of the publication ends where the relay has noticed the repair. The repair itself can be much older, and the server can
@@ -76,7 +77,7 @@ func firstReadable(bad, good pglogrepl.LSN, readable func(pglogrepl.LSN) (bool, 
 // readable says whether the server sends the first row whole that was committed between two positions.
 func (r *Relay) readable(ctx context.Context, from, end pglogrepl.LSN) (bool, error) {
 	stream, err := r.opt.Source.Open(ctx, lookAt(from), r.publication.current(), nil)
-	for tries := 0; errors.Is(err, slot.ErrInUse) && tries < 100 && retry.Wait(ctx, 50*time.Millisecond) == nil; tries++ { // the session before
+	for tries := 0; errors.Is(err, catalog.ErrInUse) && tries < 100 && retry.Wait(ctx, 50*time.Millisecond) == nil; tries++ { // the session before
 		stream, err = r.opt.Source.Open(ctx, lookAt(from), r.publication.current(), nil)
 	}
 	if err != nil {
@@ -87,7 +88,7 @@ func (r *Relay) readable(ctx context.Context, from, end pglogrepl.LSN) (bool, er
 	for d := decoder.New(); ; {
 		msg, err := stream.Receive()
 		if err != nil {
-			e, ok := errors.AsType[*slot.Error](err)
+			e, ok := errors.AsType[*catalog.Error](err)
 			return !ok || e.At == 0 || e.At >= end, context.Cause(ctx)
 		}
 		if msg.Keepalive {

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func wantSettled(t *testing.T, r *recent, mark pglogrepl.LSN, names []string, want ...string) {
@@ -79,7 +79,7 @@ func TestRecentDoesNotReplaceTheTransactionsOfAnotherInstance(t *testing.T) {
 		b.awaitConfirmed(end)
 		b.await("a saved transaction", func() bool { return saved.Load() != nil && len(*saved.Load()) == 1 })
 
-		b.refuse(&slot.Error{Kind: slot.ErrInUse})
+		b.refuse(&catalog.Error{Kind: catalog.ErrInUse})
 		b.cut()
 		b.await("a standby", b.relay.WaitsForSlot)
 		synctest.Wait()

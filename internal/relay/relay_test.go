@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestI1NothingIsConfirmedBeforeItIsAcked(t *testing.T) {
@@ -138,12 +139,12 @@ func TestServerThatDecodesIsAhead(t *testing.T) {
 
 func TestI6LostSlotEndsTheRelay(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []error{slot.ErrNotFound, slot.ErrLost, slot.ErrForeign, slot.ErrUnfit} {
+	for _, kind := range []error{slot.ErrNotFound, slot.ErrLost, slot.ErrForeign, catalog.ErrUnfit} {
 		t.Run(kind.Error(), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				b := setup(t)
-				b.openErr = &slot.Error{Kind: kind, Text: "gone", HintText: "the way out"}
+				b.openErr = &catalog.Error{Kind: kind, Text: "gone", HintText: "the way out"}
 				b.start()
 				err := b.result()
 				if !errors.Is(err, kind) || !NeedsDecision(err) {
@@ -278,7 +279,7 @@ func TestBrokenPublicationStopsConfirming(t *testing.T) {
 		b.start()
 		b.commit(row{"1", "a", "one"})
 		b.awaitRecords(1)
-		b.monitor.Broken(&slot.Error{Kind: slot.ErrPublication, Text: "publication gone", HintText: "decide"})
+		b.monitor.Broken(&catalog.Error{Kind: catalog.ErrPublication, Text: "publication gone", HintText: "decide"})
 		b.await("holding", func() bool { return b.relay.Snapshot().State == health.Holding })
 		b.kafka.ack(0)
 		s := b.relay.Snapshot()
@@ -296,7 +297,7 @@ func TestSlotInUseWaitsAndTakesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)
 		b.kafka.auto = true
-		b.openErr = &slot.Error{Kind: slot.ErrInUse, Text: `slot "walpost" is active for PID 42`}
+		b.openErr = &catalog.Error{Kind: catalog.ErrInUse, Text: `slot "walpost" is active for PID 42`}
 		b.start()
 		b.await("waiting", func() bool { return b.relay.Snapshot().State == health.WaitingForSlot })
 		if s := b.relay.Snapshot(); s.Ready || !strings.Contains(s.Detail, "PID 42") {
@@ -315,7 +316,7 @@ func TestPartitionsAreResolvedToTheirRoot(t *testing.T) {
 		b.kafka.auto = true
 		b.monitor.roots = map[uint32]string{20001: "outbox_events", 20002: "somebody_elses", 20004: "outbox_events_detached"}
 		b.monitor.former = map[uint32]bool{20004: true}
-		b.tables.Tables = []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "outbox_events"}, OID: 20000, Partitioned: true}}
+		b.tables.Tables = []catalog.PublishedTable{{Table: catalog.Table{Schema: "public", Name: "outbox_events"}, OID: 20000, Partitioned: true}}
 		b.start()
 		b.raw(beginMessage(500))
 		b.raw(relation(20001, "outbox_events_p1"))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // suspendedKafka is a sink without a fence whose events wait for permission.
@@ -23,17 +24,17 @@ func TestRelayWithoutStream(t *testing.T) {
 		refusal           error
 		claimed, replaced bool
 	}{
-		"another instance has the slot":          {slot.ErrInUse, false, true},
+		"another instance has the slot":          {catalog.ErrInUse, false, true},
 		"its own walsender still has the slot":   {slot.ErrOwnSender, false, false},
-		"it is stalled":                          {slot.ErrDenied, false, false},
-		"another instance claims during a stall": {slot.ErrDenied, true, true},
+		"it is stalled":                          {catalog.ErrDenied, false, false},
+		"another instance claims during a stall": {catalog.ErrDenied, true, true},
 		"another instance claims a lost slot":    {slot.ErrNotFound, true, true},
 	} {
 		for _, fenced := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, fenced=%t", name, fenced), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					b, l := withEventInFlight(t, fenced)
-					b.refuse(&slot.Error{Kind: test.refusal})
+					b.refuse(&catalog.Error{Kind: test.refusal})
 					b.cut()
 					time.Sleep(2 * time.Second)
 					if test.claimed {
@@ -72,7 +73,7 @@ func TestLostSlotWaitsForTheBuffer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := withEventInFlight(t, false)
-		b.refuse(&slot.Error{Kind: slot.ErrNotFound})
+		b.refuse(&catalog.Error{Kind: slot.ErrNotFound})
 		b.cut()
 		time.Sleep(time.Hour)
 		if len(b.ended) > 0 || len(b.relay.gaps.Open()) != 1 {

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // resume implements slot.Begin for one session. It collects the facts from which package continuity
@@ -116,7 +117,7 @@ func (r *Relay) unpublishedAt(t *term, err error) pglogrepl.LSN {
 	if left, ok := errors.AsType[*leftOutError](err); ok {
 		return left.at
 	}
-	if e, ok := errors.AsType[*slot.Error](err); ok && e.At > 0 { // the server could not decode
+	if e, ok := errors.AsType[*catalog.Error](err); ok && e.At > 0 { // the server could not decode
 		// Its transaction may have begun before the last one that came, and before the session.
 		return max(e.At, t.tracker.Mark(), r.status.history().LSN)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Source is where ordered changes come from, and what it can do: a replication slot, or a polled table
@@ -17,7 +18,7 @@ import (
 type Source struct {
 	// Open starts a session where begin says. The publication must be as expected, unless that is nil.
 	// If consumer is nil, the session does not stream large transactions.
-	Open func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (Stream, error)
+	Open func(ctx context.Context, begin slot.Begin, expected *catalog.Published, consumer streaming.Consumer) (Stream, error)
 	// NewMonitor creates the monitor, which reports what happens to the publication and the server.
 	NewMonitor func(slot.Watcher) Monitor
 
@@ -70,7 +71,7 @@ func (s Source) describeGap(g *checkpoint.Gap) {
 type Stream interface {
 	Receive() (slot.Message, error)
 	progress.Stream
-	Published() *slot.Published
+	Published() *catalog.Published
 	// HeldUntil returns the time until which no other instance can take the source, or zero if there is no limit.
 	HeldUntil() time.Time
 	Close(context.Context) error
@@ -81,8 +82,8 @@ type Stream interface {
 type Monitor interface {
 	Run(context.Context) error
 	Latest() slot.Observation
-	Expect(now *slot.Published, before *slot.Info)
+	Expect(now *catalog.Published, before *slot.Info)
 	Outlast(slot.PublicationChange)
 	LookBehind(context.Context, pglogrepl.LSN) error
-	Root(ctx context.Context, oid uint32) (root slot.Table, published, ok bool, err error)
+	Root(ctx context.Context, oid uint32) (root catalog.Table, published, ok bool, err error)
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // lookup is a translator's extras that call a function at each inserted row.
@@ -99,7 +101,7 @@ type slowRows struct {
 	resume chan struct{}
 }
 
-func (s slowRows) Rows(ctx context.Context, def *slot.Definition, each func([][]byte, *slot.Long) error) error {
+func (s slowRows) Rows(ctx context.Context, def *catalog.Definition, each func([][]byte, *tablescan.Long) error) error {
 	<-s.resume
 	if err := s.oneRow.Rows(ctx, def, each); err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestFencedWhileRecoveringEnds: a relay that is fenced while it looks at Kafka does
@@ -87,7 +88,7 @@ func TestPumpEndsWhileTheStreamIsClosed(t *testing.T) {
 			return context.Cause(ctx)
 		}})
 		open := b.relay.opt.Source.Open
-		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (Stream, error) {
+		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *catalog.Published, consumer streaming.Consumer) (Stream, error) {
 			stream, err := open(ctx, begin, expected, consumer)
 			return announcesClose{stream, closing}, err
 		}
@@ -172,7 +173,7 @@ func TestHeartbeatUnderWayPutsRecoveryOff(t *testing.T) {
 		_, end := b.commit(row{"1", "a", "x"})
 		b.awaitConfirmed(end)
 		b.kafka.inFlight(1)
-		b.refuse(slot.ErrInUse)
+		b.refuse(catalog.ErrInUse)
 		opened := b.sessions()
 		b.cut()
 		b.await("the look after the loss", func() bool { return b.sessions() >= opened+2 })

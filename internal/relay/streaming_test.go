@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // fallingBack is a stream whose first Receive ends with a fallback.
@@ -33,7 +34,7 @@ func TestFallbackAndReturnToStreaming(t *testing.T) {
 		var asked []bool // whether each session wanted streaming
 		b.relay.opt.Source.Streaming = true
 		b.relay.opt.Source.CheckCatalog = func() error { return nil }
-		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (Stream, error) {
+		b.relay.opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *catalog.Published, consumer streaming.Consumer) (Stream, error) {
 			stream, err := b.open(ctx, begin, expected, consumer)
 			b.mu.Lock()
 			defer b.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // A successor is a table that has the name of a dropped or renamed one. Only the stream has that table's last events, and
@@ -25,7 +25,7 @@ type postponement struct {
 }
 
 // successorsIn returns the tables of a gap that took the name of one of the known tables. now may be nil.
-func successorsIn(g checkpoint.Gap, known []string, now *slot.Published) (tables []slot.PublishedTable) {
+func successorsIn(g checkpoint.Gap, known []string, now *catalog.Published) (tables []catalog.PublishedTable) {
 	if now == nil {
 		return nil
 	}
@@ -41,7 +41,7 @@ func successorsIn(g checkpoint.Gap, known []string, now *slot.Published) (tables
 }
 
 // coversSeveral reports whether a gap concerns all tables, and there is more than one. now may be nil.
-func coversSeveral(g checkpoint.Gap, now *slot.Published) bool {
+func coversSeveral(g checkpoint.Gap, now *catalog.Published) bool {
 	return !backfill.Limited(g) && now != nil && len(now.Tables) > 1
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // pacing is how long the supervisor waits between attempts.
@@ -356,7 +357,7 @@ func (r *Relay) noteSlotGone(ctx context.Context, cause error) {
 // waitsForStreamingRelay reports whether the last attempt failed because another relay's walsender has the slot.
 // A relay that publishes a snapshot or a backfill has none.
 func (r *Relay) waitsForStreamingRelay(cause error) bool {
-	held, ok := errors.AsType[*slot.Error](cause)
+	held, ok := errors.AsType[*catalog.Error](cause)
 	return ok && held.SQLState == pgerrcode.ObjectInUse && r.status.is(health.WaitingForSlot, health.SlotInUse)
 }
 

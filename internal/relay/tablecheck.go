@@ -12,22 +12,23 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // tableCheck compares the outbox tables with those of the previous check, by OID, and gives each table's facts to
 // tables.Decide. At a start, the previous check is the last one of the previous relay. It does no I/O.
 type tableCheck struct {
-	before, now *slot.Published
-	last        slot.Looked   // when before was seen
-	end         pglogrepl.LSN // where the WAL ended after now was seen
+	before, now *catalog.Published
+	last        catalog.Looked // when before was seen
+	end         pglogrepl.LSN  // where the WAL ended after now was seen
 	server      *slot.Info
 
-	selects        func(slot.Table) bool          // see Options.Selects
-	completeBefore string                         // see slot.Published.CompleteBefore
-	streamed       []string                       // the entries of all tables that were ever outbox tables
-	notSkipped     func(slot.PublishedTable) bool // see slot.Published.AddedSince
-	firstStart     bool                           // rows from before the slot are not wanted
-	broken         bool                           // the publication was found unusable in between
+	selects        func(catalog.Table) bool          // see Options.Selects
+	completeBefore string                            // see catalog.Published.CompleteBefore
+	streamed       []string                          // the entries of all tables that were ever outbox tables
+	notSkipped     func(catalog.PublishedTable) bool // see catalog.Published.AddedSince
+	firstStart     bool                              // rows from before the slot are not wanted
+	broken         bool                              // the publication was found unusable in between
 }
 
 // hasSeveral reports whether there is, or was, more than one selected table.
@@ -45,7 +46,7 @@ func (c *tableCheck) isolates() bool {
 type tableFacts struct {
 	tables.Facts
 	entries []string
-	since   slot.Looked
+	since   catalog.Looked
 	detail  string
 }
 
@@ -82,9 +83,9 @@ func (c *tableCheck) vanished() (list []tableFacts) {
 	published, waiting := c.now.ByOID(), waitingByOID(c.now)
 	reported := slices.Clone(c.before.Waiting)
 	for _, u := range c.before.Unpublished { // they were reported while no table flowed
-		replaced := slices.ContainsFunc(c.now.Tables, func(t slot.PublishedTable) bool { return t.Table == u.Table }) // see slot.Published.Lacks
-		if !replaced && !slices.ContainsFunc(reported, func(t slot.WaitingTable) bool { return t.OID == u.OID }) {
-			reported = append(reported, slot.WaitingTable{Table: u.Table, OID: u.OID})
+		replaced := slices.ContainsFunc(c.now.Tables, func(t catalog.PublishedTable) bool { return t.Table == u.Table }) // see catalog.Published.Lacks
+		if !replaced && !slices.ContainsFunc(reported, func(t catalog.WaitingTable) bool { return t.OID == u.OID }) {
+			reported = append(reported, catalog.WaitingTable{Table: u.Table, OID: u.OID})
 		}
 	}
 	for _, t := range reported {
@@ -101,14 +102,14 @@ func (c *tableCheck) vanished() (list []tableFacts) {
 // published returns the facts of the tables that are published.
 func (c *tableCheck) published() (list []tableFacts) {
 	flowed, waited, flows := c.before.ByOID(), waitingByOID(c.before), c.now.ByOID()
-	names := make(map[slot.Table]bool, len(flowed))
+	names := make(map[catalog.Table]bool, len(flowed))
 	nameless := *c.before // so that AddedSince goes by OID
 	nameless.Tables = nil
 	for _, t := range c.before.Tables {
 		names[t.Table] = true
-		nameless.Tables = append(nameless.Tables, slot.PublishedTable{OID: t.OID})
+		nameless.Tables = append(nameless.Tables, catalog.PublishedTable{OID: t.OID})
 	}
-	late := (&slot.Published{Tables: c.now.AddedSince(nameless.Mark(), c.notSkipped)}).ByOID()
+	late := (&catalog.Published{Tables: c.now.AddedSince(nameless.Mark(), c.notSkipped)}).ByOID()
 	for _, t := range c.now.Tables {
 		f := tableFacts{entries: []string{entry(t.OID, t.Table)}, since: c.last}
 		f.Facts = tables.Facts{Selected: true, Published: true, Fits: true, Young: c.selects != nil && isSince(t.Made, c.completeBefore, c.server)}
@@ -154,21 +155,21 @@ func (c *tableCheck) published() (list []tableFacts) {
 
 // interruption returns why the stream may lack rows of a table that was published at both checks, or nil. A new name
 // loses no rows, because the publication's entry names the table by OID.
-func (c *tableCheck) interruption(was, is slot.PublishedTable) error {
+func (c *tableCheck) interruption(was, is catalog.PublishedTable) error {
 	if was.Table != is.Table {
 		was.Table = is.Table
 		was.Named = is.Named
 		was.Schemas = is.Schemas
 	}
-	alone := func(t slot.PublishedTable) *slot.Published {
-		return &slot.Published{Publication: c.now.Publication, Tables: []slot.PublishedTable{t}}
+	alone := func(t catalog.PublishedTable) *catalog.Published {
+		return &catalog.Published{Publication: c.now.Publication, Tables: []catalog.PublishedTable{t}}
 	}
 	return alone(was).Changed(alone(is))
 }
 
 // streamHasAll reports whether the stream has all rows of a table that the previous check did not list. That holds for
 // a new partition of a published table, and for an outbox that stayed published while its name was not selected.
-func (c *tableCheck) streamHasAll(t slot.PublishedTable, young bool) bool {
+func (c *tableCheck) streamHasAll(t catalog.PublishedTable, young bool) bool {
 	if t.Inherited && slices.Contains(c.streamed, entry(t.OID, t.Table)) {
 		return true
 	}
@@ -179,7 +180,7 @@ func (c *tableCheck) streamHasAll(t slot.PublishedTable, young bool) bool {
 	return err == nil && t.Inherited && young && !isSince(uint32(joined), c.completeBefore, c.server)
 }
 
-// mostRetired bounds slot.Published.Retired. A table that returns after it was forgotten gets a gap.
+// mostRetired bounds catalog.Published.Retired. A table that returns after it was forgotten gets a gap.
 const mostRetired = 1000
 
 // retired returns the publication's entries of the tables that flowed and are no longer selected.
@@ -209,7 +210,7 @@ func (c *tableCheck) recreated(atStart bool) (oids []uint32) {
 }
 
 // waiting returns the reported tables, each with the last check at which it was published.
-func (c *tableCheck) waiting() []slot.WaitingTable {
+func (c *tableCheck) waiting() []catalog.WaitingTable {
 	flowed, waited := c.before.ByOID(), waitingByOID(c.before)
 	list := slices.Clone(c.now.Waiting)
 	for i, t := range list {
@@ -223,8 +224,8 @@ func (c *tableCheck) waiting() []slot.WaitingTable {
 	return list
 }
 
-func waitingByOID(p *slot.Published) map[uint32]*slot.WaitingTable {
-	byOID := make(map[uint32]*slot.WaitingTable, len(p.Waiting))
+func waitingByOID(p *catalog.Published) map[uint32]*catalog.WaitingTable {
+	byOID := make(map[uint32]*catalog.WaitingTable, len(p.Waiting))
 	for i, t := range p.Waiting {
 		byOID[t.OID] = &p.Waiting[i]
 	}

@@ -7,24 +7,25 @@ import (
 
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestI9GapsOfSingleTables changes table b beside table a. The previous check saw transaction 500.
 func TestI9GapsOfSingleTables(t *testing.T) {
 	t.Parallel()
-	table := func(oid uint32, name string, created uint32) slot.PublishedTable {
+	table := func(oid uint32, name string, created uint32) catalog.PublishedTable {
 		p := publishedTable(oid, name)
 		p.Made = created
 		p.Version = fmt.Sprint(created)
 		p.Named = name
 		return p
 	}
-	flowing := func(more ...slot.PublishedTable) *slot.Published {
-		return &slot.Published{Tables: append(more, table(10, "a", 100))}
+	flowing := func(more ...catalog.PublishedTable) *catalog.Published {
+		return &catalog.Published{Tables: append(more, table(10, "a", 100))}
 	}
-	waiting := func(oid uint32, name string, last *slot.Looked) *slot.Published {
+	waiting := func(oid uint32, name string, last *catalog.Looked) *catalog.Published {
 		p := flowing()
-		p.Waiting = []slot.WaitingTable{{Table: slot.Table{Schema: "public", Name: name}, OID: oid, LastPublished: last}}
+		p.Waiting = []catalog.WaitingTable{{Table: catalog.Table{Schema: "public", Name: name}, OID: oid, LastPublished: last}}
 		return p
 	}
 	b, putBack := table(20, "b", 100), table(20, "b", 100)
@@ -32,9 +33,9 @@ func TestI9GapsOfSingleTables(t *testing.T) {
 	doubtB := stored.Table{Name: "public.b", Replaced: true}.String()
 	away, stalled := flowing(), flowing(b)
 	away.Retired = []uint32{b.Membership}
-	stalled.Unpublished = []slot.Unpublished{{Table: slot.Table{Schema: "public", Name: "c"}, OID: 30}}
+	stalled.Unpublished = []catalog.Unpublished{{Table: catalog.Table{Schema: "public", Name: "c"}, OID: 30}}
 	for name, c := range map[string]struct {
-		before, now *slot.Published
+		before, now *catalog.Published
 		want        []string
 	}{
 		"dropped":                     {flowing(b), flowing(), nil},
@@ -48,15 +49,15 @@ func TestI9GapsOfSingleTables(t *testing.T) {
 		"reset":                       {flowing(b), flowing(table(30, "b", 600)), []string{"[30 public.b " + doubtB + "] all"}},
 		"reset, and published later":  {waiting(30, "b", nil), flowing(table(30, "b", 600)), []string{"[30 public.b " + doubtB + "] all"}},
 		"put back":                    {flowing(b), flowing(putBack), []string{"[20 public.b] since 500"}},
-		"put back days later":         {waiting(20, "b", &slot.Looked{OldestXID: "300"}), flowing(putBack), []string{"[20 public.b] since 300"}},
+		"put back days later":         {waiting(20, "b", &catalog.Looked{OldestXID: "300"}), flowing(putBack), []string{"[20 public.b] since 300"}},
 		"reported, and renamed away":  {waiting(30, "b", nil), flowing(), []string{"[30 public.b] ask"}},
 		"reported, and reset":         {waiting(30, "b", nil), flowing(table(40, "b", 600)), []string{"[30 public.b] ask", "[40 public.b] all"}},
 		"two sign-ups":                {flowing(), flowing(table(30, "b", 600), table(40, "c", 600)), []string{"[30 public.b] all", "[40 public.c] all"}},
 		"a wider pattern":             {flowing(), flowing(table(30, "b", 100), table(40, "c", 100)), []string{"[30 public.b 40 public.c] ask"}},
 	} {
 		check := tableCheck{
-			before: c.before, now: c.now, last: slot.Looked{OldestXID: "500"}, completeBefore: "500", server: &slot.Info{NextXID: "700"},
-			selects: func(t slot.Table) bool { return t.Name != "excluded" }, streamed: []string{"10 public.a", "20 public.b"},
+			before: c.before, now: c.now, last: catalog.Looked{OldestXID: "500"}, completeBefore: "500", server: &slot.Info{NextXID: "700"},
+			selects: func(t catalog.Table) bool { return t.Name != "excluded" }, streamed: []string{"10 public.a", "20 public.b"},
 		}
 		var got []string
 		for _, gap := range check.gaps() {

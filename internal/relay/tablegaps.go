@@ -8,36 +8,37 @@ import (
 	"strconv"
 
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // checkAtStart returns the comparison of a relay's first session with the checkpoint. If the checkpoint describes no
 // publication of this server, the comparison finds no difference.
-func (p *publication) checkAtStart(now *slot.Published, session *resume) *tableCheck {
+func (p *publication) checkAtStart(now *catalog.Published, session *resume) *tableCheck {
 	c := &tableCheck{before: now, now: now, end: session.found.WALEnd, server: session.found.Info, selects: p.opt.Selects}
 	stored := session.stored
 	if !session.continues() {
 		return c
 	}
-	c.last = slot.Looked{LSN: max(stored.LSN, stored.Began), OldestXID: stored.PublishedBefore}
-	c.completeBefore = slot.CompleteBefore(stored.Publication)
+	c.last = catalog.Looked{LSN: max(stored.LSN, stored.Began), OldestXID: stored.PublishedBefore}
+	c.completeBefore = catalog.CompleteBefore(stored.Publication)
 	c.streamed = stored.Tables
 	c.notSkipped = p.notPassedOver(stored)
 	if c.firstStart = stored.LSN == 0; c.firstStart {
 		c.completeBefore = cmp.Or(c.completeBefore, stored.PublishedBefore)
 	}
-	var marked slot.Published
+	var marked catalog.Published
 	if json.Unmarshal([]byte(stored.Publication), &marked) == nil {
 		c.before = &marked
 	} else if c.selects != nil && len(stored.Tables) > 0 {
 		// A checkpoint whose publication column is empty has only the tables that a snapshot or a full backfill has read.
 		c.before = new(*now)
-		c.before.Tables = slices.DeleteFunc(slices.Clone(now.Tables), func(t slot.PublishedTable) bool {
+		c.before.Tables = slices.DeleteFunc(slices.Clone(now.Tables), func(t catalog.PublishedTable) bool {
 			return !slices.Contains(stored.Tables, entry(t.OID, t.Table))
 		})
 	}
 	if looked := marked.Looked; looked != nil && c.last.OldestXID != "" {
 		// The last relay went on until it would have looked again. The checkpoint's own position may be older still.
-		c.last = slot.Looked{LSN: min(c.last.LSN, looked.LSN), OldestXID: looked.OldestXID, NextXID: looked.NextXID}
+		c.last = catalog.Looked{LSN: min(c.last.LSN, looked.LSN), OldestXID: looked.OldestXID, NextXID: looked.NextXID}
 	}
 	return c
 }
@@ -58,10 +59,10 @@ func (p *publication) checkSelected(change slot.PublicationChange) bool {
 	}
 	c := &tableCheck{
 		before: before, now: change.Now, end: change.After, server: p.monitor.Latest().Info, selects: p.opt.Selects,
-		last:           slot.Looked{LSN: change.Before.CurrentLSN, OldestXID: change.Before.OldestXID, NextXID: change.Before.NextXID},
+		last:           catalog.Looked{LSN: change.Before.CurrentLSN, OldestXID: change.Before.OldestXID, NextXID: change.Before.NextXID},
 		completeBefore: cmp.Or(completeBefore, change.Before.OldestXID),
 		streamed:       p.tables.entries(),
-		notSkipped:     func(slot.PublishedTable) bool { return true },
+		notSkipped:     func(catalog.PublishedTable) bool { return true },
 		broken:         p.confirmer.PublicationError() != nil,
 	}
 	p.noteTables(c)
@@ -88,7 +89,7 @@ func (p *publication) noteTables(c *tableCheck) {
 }
 
 // remembered returns the expected publication with what only the relay knows of it, or nil. The caller holds mu.
-func (p *publication) remembered() *slot.Published {
+func (p *publication) remembered() *catalog.Published {
 	if p.expected == nil {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestIsSince(t *testing.T) {
@@ -36,8 +37,8 @@ func TestI9SelectedTableWithEarlierRows(t *testing.T) {
 	a, b := publishedTable(11, "a"), publishedTable(12, "b")
 	b.Made = 700
 	mark := func(oldestXID, completeBefore string) string {
-		p := slot.Published{Publication: slot.Publication{Name: "p"}, Tables: []slot.PublishedTable{a}, CompleteBefore: completeBefore}
-		return p.MarkAt(&slot.Looked{OldestXID: oldestXID, NextXID: oldestXID})
+		p := catalog.Published{Publication: catalog.Publication{Name: "p"}, Tables: []catalog.PublishedTable{a}, CompleteBefore: completeBefore}
+		return p.MarkAt(&catalog.Looked{OldestXID: oldestXID, NextXID: oldestXID})
 	}
 	for name, c := range map[string]struct {
 		mark      string
@@ -49,8 +50,8 @@ func TestI9SelectedTableWithEarlierRows(t *testing.T) {
 		"added while a snapshot was taken": {"", false},
 	} {
 		r := setup(t).relay
-		r.opt.Selects = func(slot.Table) bool { return true }
-		r.publication.compareCatalog(&slot.Published{Publication: slot.Publication{Name: "p"}, Tables: []slot.PublishedTable{a, b}}, &resume{
+		r.opt.Selects = func(catalog.Table) bool { return true }
+		r.publication.compareCatalog(&catalog.Published{Publication: catalog.Publication{Name: "p"}, Tables: []catalog.PublishedTable{a, b}}, &resume{
 			term: r.current(), found: slot.Found{SystemID: "7000", WALEnd: 0x900, Info: &slot.Info{OldestXID: "950", NextXID: "950"}},
 			stored: &checkpoint.Checkpoint{SystemID: "7000", LSN: 0x200, Tables: []string{"11 public.a"}, Publication: c.mark},
 		})

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Commands has the checks, actions and hints of the operator commands that depend on the source.
@@ -24,9 +25,9 @@ type Commands interface {
 	CheckSupported(command string, givesUp bool) error
 	// CheckKnown returns a warning if the configuration names a source that this database has never had, or nil. A
 	// command would report on it as if all were well.
-	CheckKnown(ctx context.Context, conn *pgx.Conn, tables []slot.Table) *slot.Error
+	CheckKnown(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) *catalog.Error
 	// CheckBeforeCleanup refuses to delete rows from tables that the source was not created for.
-	CheckBeforeCleanup(ctx context.Context, conn *pgx.Conn, tables []slot.Table) error
+	CheckBeforeCleanup(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) error
 
 	// Desired returns d with the fields set that select the source in package setup.
 	Desired(d setup.Desired) setup.Desired
@@ -67,18 +68,18 @@ func (c cursorSource) CheckSupported(command string, givesUp bool) error {
 	return cli.UsageError("walpost "+command+" needs a replication slot, and source poll has none", hint)
 }
 
-func (s slotSource) CheckKnown(ctx context.Context, conn *pgx.Conn, tables []slot.Table) *slot.Error {
+func (s slotSource) CheckKnown(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) *catalog.Error {
 	return checkKnown(ctx, conn, s.name(), tables)
 }
 
 // CheckKnown first looks for a cursor of the same name with another number of shares.
-func (c cursorSource) CheckKnown(ctx context.Context, conn *pgx.Conn, tables []slot.Table) *slot.Error {
+func (c cursorSource) CheckKnown(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) *catalog.Error {
 	first := c.shares()[0]
 	name, _, configured := checkpoint.ShareOf(first)
 	all, _ := checkpoint.Cursors(ctx, conn) // the command itself reports a server that does not answer
 	for _, other := range all {
 		if otherName, _, created := checkpoint.ShareOf(other); otherName == name && created != configured && !slices.Contains(all, first) {
-			return &slot.Error{
+			return &catalog.Error{
 				Kind: slot.ErrNotFound, Text: fmt.Sprintf("cursor %q was created with --shares %d, not %d", name, created, configured),
 				HintText: fmt.Sprintf("pass --shares %d", created),
 			}
@@ -87,19 +88,19 @@ func (c cursorSource) CheckKnown(ctx context.Context, conn *pgx.Conn, tables []s
 	return checkKnown(ctx, conn, first, tables)
 }
 
-func checkKnown(ctx context.Context, conn *pgx.Conn, name string, tables []slot.Table) *slot.Error {
-	if unknown, ok := errors.AsType[*slot.Error](setup.CheckKnown(ctx, conn, name, tables)); ok && unknown.Kind == slot.ErrNotFound {
+func checkKnown(ctx context.Context, conn *pgx.Conn, name string, tables []catalog.Table) *catalog.Error {
+	if unknown, ok := errors.AsType[*catalog.Error](setup.CheckKnown(ctx, conn, name, tables)); ok && unknown.Kind == slot.ErrNotFound {
 		return unknown
 	}
 	return nil
 }
 
-func (s slotSource) CheckBeforeCleanup(ctx context.Context, conn *pgx.Conn, tables []slot.Table) error {
+func (s slotSource) CheckBeforeCleanup(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) error {
 	return CheckOwner(ctx, conn, s.cfg, tables)
 }
 
 // CheckBeforeCleanup has nothing to check: a cursor names its table, and the cleanup finds the cursors by that name.
-func (cursorSource) CheckBeforeCleanup(context.Context, *pgx.Conn, []slot.Table) error { return nil }
+func (cursorSource) CheckBeforeCleanup(context.Context, *pgx.Conn, []catalog.Table) error { return nil }
 
 func (s slotSource) Desired(d setup.Desired) setup.Desired {
 	if s.cfg.Messages() {
@@ -124,7 +125,7 @@ func (slotSource) WarningsAfterInit(context.Context, *pgx.Conn) []*problem.Error
 func (c cursorSource) WarningsAfterInit(ctx context.Context, conn *pgx.Conn) (warnings []*problem.Error) {
 	for _, share := range c.shares() {
 		err := CheckCursor(ctx, conn, c.cfg.ForShare(share))
-		if refused, ok := errors.AsType[*slot.Error](err); ok && errors.Is(err, slot.ErrForeign) {
+		if refused, ok := errors.AsType[*catalog.Error](err); ok && errors.Is(err, slot.ErrForeign) {
 			warnings = append(warnings, &problem.Error{Text: "a relay will not start: " + refused.Error(), Fix: refused.Remedy()})
 		}
 	}
@@ -152,7 +153,7 @@ func (s slotSource) PendingHint(ctx context.Context, connect func() (*pgx.Conn, 
 		return drainHint(nil)
 	}
 	broken := slot.CheckSlot(info, conn.Config().Database)
-	if p, err := slot.FindPublication(ctx, conn, s.cfg.Postgres.Publication); broken == nil && err == nil && p == nil {
+	if p, err := catalog.FindPublication(ctx, conn, s.cfg.Postgres.Publication); broken == nil && err == nil && p == nil {
 		return problem.Do("run %q to recreate the publication, which does not exist", walpost.Init)
 	}
 	return drainHint(broken)

@@ -9,13 +9,14 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestPendingHintOfABrokenSlot: drain refuses each of these slots.
 func TestPendingHintOfABrokenSlot(t *testing.T) {
 	t.Parallel()
-	for kind, want := range map[error]string{slot.ErrLost: "walpost recover", slot.ErrNotFound: "walpost recover", slot.ErrUnfit: "walpost status"} {
-		if hint := drainHint(&slot.Error{Kind: kind}); !strings.HasPrefix(hint.String(), want) {
+	for kind, want := range map[error]string{slot.ErrLost: "walpost recover", slot.ErrNotFound: "walpost recover", catalog.ErrUnfit: "walpost status"} {
+		if hint := drainHint(&catalog.Error{Kind: kind}); !strings.HasPrefix(hint.String(), want) {
 			t.Errorf("%v: %s", kind, hint)
 		}
 	}

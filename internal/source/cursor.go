@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/poll"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // CheckCursor says why a relay with this configuration would not begin to poll.
@@ -47,7 +47,7 @@ func MarksOf(cfg *config.Config) checkpoint.Marks {
 
 // RolesOf finds the roles of a polled table's columns. Without an aggregate id, the id divides the rows into shares.
 func RolesOf(cfg *config.Config) poll.FindRoles {
-	return func(def *slot.Definition) (r poll.Roles) {
+	return func(def *catalog.Definition) (r poll.Roles) {
 		polled := *def
 		polled.Generated = nil // polling does not publish them
 		if plan := rows.PlanOf(cfg, &polled); plan != nil {

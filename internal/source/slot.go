@@ -11,18 +11,18 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // CheckOwner refuses a slot that is for another outbox.
-func CheckOwner(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) error {
+func CheckOwner(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) error {
 	_, err := OwnMark(ctx, conn, cfg, tables)
 	return err
 }
 
 // OwnMark returns the stored mark of the slot's publication, or "". It refuses a slot as CheckOwner does. The script
 // of init stores no mark, so its slot gets one that has only the time of the set-up.
-func OwnMark(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (string, error) {
+func OwnMark(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (string, error) {
 	mark, err := checkpoint.Publication(ctx, conn, cfg.Postgres.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return "", nil
@@ -31,7 +31,7 @@ func OwnMark(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []s
 		return "", pg.Describe(err)
 	}
 	if mark != "" {
-		return mark, slot.CheckOwner(ctx, conn, cfg.Postgres.Slot, mark, cfg.Postgres.Publication, tables)
+		return mark, catalog.CheckOwner(ctx, conn, cfg.Postgres.Slot, mark, cfg.Postgres.Publication, tables)
 	}
 	c, err := checkpoint.Read(ctx, conn, cfg.Postgres.Slot)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
@@ -40,7 +40,7 @@ func OwnMark(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []s
 	if !c.Known() || c.Began == 0 {
 		return "", nil
 	}
-	return new(slot.Published).MarkAt(&slot.Looked{LSN: c.Began, OldestXID: c.PublishedBefore}), nil
+	return new(catalog.Published).MarkAt(&catalog.Looked{LSN: c.Began, OldestXID: c.PublishedBefore}), nil
 }
 
 // ForgottenSource is for a command that finds no slot. It is an error if a cursor has the slot's name and the

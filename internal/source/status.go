@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Status supplies the facts of "walpost status" that depend on the source.
@@ -124,10 +125,10 @@ func (s slotSource) queryPublication(ctx context.Context, conn *pgx.Conn, q Stat
 		f.Unpublished, err = selected.Problem, nil
 	}
 	if err == nil {
-		f.Published, err = slot.CheckPublication(ctx, conn, s.cfg.Postgres.Publication, f.Tables)
+		f.Published, err = catalog.CheckPublication(ctx, conn, s.cfg.Postgres.Publication, f.Tables)
 	}
 	if err == nil && !q.Outbox.Connector {
-		err = slot.CheckComplete(ctx, conn, f.Published, f.Tables)
+		err = catalog.CheckComplete(ctx, conn, f.Published, f.Tables)
 	}
 	if unanswered(err) {
 		return err
@@ -178,7 +179,7 @@ func failed(err error) bool { return err != nil && !errors.Is(err, checkpoint.Er
 
 // unanswered tells a failed query from a definite answer that something is wrong.
 func unanswered(err error) bool {
-	_, definite := errors.AsType[*slot.Error](err)
+	_, definite := errors.AsType[*catalog.Error](err)
 	return err != nil && (!definite || pg.SQLState(err) != "" && pg.IsPassing(err))
 }
 
@@ -210,7 +211,7 @@ func (c cursorSource) queryWaiting(ctx context.Context, conn *pgx.Conn, f *diagn
 	if err == nil {
 		f.Waiting, f.WaitingSince, err = poll.Waiting(ctx, conn, f.Name, f.Tables[0], RolesOf(c.cfg), diagnosis.MostWaiting)
 	}
-	if errors.Is(err, slot.ErrTable) || relay.NeedsDecision(err) {
+	if errors.Is(err, catalog.ErrTable) || relay.NeedsDecision(err) {
 		f.CursorErr, err = err, nil
 	}
 	return err

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -73,7 +73,7 @@ func (w *wiring) reuse(ctx context.Context) (sink.Reuse, error) {
 
 // presentColumns implements relay.Options.PresentColumns.
 func (w *wiring) presentColumns(ctx context.Context, rel *decoder.Relation) ([]decoder.Column, error) {
-	var def *slot.Definition
+	var def *catalog.Definition
 	err := w.queryCatalog(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
 		def, err = rows.PresentTable(ctx, conn, rel)
 		return err

@@ -22,6 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Compare reads the outbox tables and their topics, and says what differs. Of opt it takes what to
@@ -43,7 +44,7 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 	opt.Conn, opt.Timed, opt.Beside = conn, outbox.Timed, outbox.Connector
 	opt.Tables, opt.Were, opt.LeftOut = set.Readable(), set.FormerNames(), set.LeftOut()
 	if opt.Root != 0 {
-		opt.Tables = slices.DeleteFunc(opt.Tables, func(def *slot.Definition) bool { return def.OID != opt.Root })
+		opt.Tables = slices.DeleteFunc(opt.Tables, func(def *catalog.Definition) bool { return def.OID != opt.Root })
 		if len(opt.Tables) == 0 {
 			return nil, cmp.Or(opt.LeftOut.Err(), errors.New("the partition's table is not an outbox any more"))
 		}
@@ -141,11 +142,11 @@ func (w *wiring) lacking(ctx context.Context, since time.Time, before string) (m
 }
 
 // lackingOfPartitionFunc returns relay.Options.CountMissingIn, which is nil where nothing is delivered.
-func (w *wiring) lackingOfPartitionFunc() func(context.Context, slot.Partition) (int64, error) {
+func (w *wiring) lackingOfPartitionFunc() func(context.Context, catalog.Partition) (int64, error) {
 	if w.confirmsNothing() {
 		return nil
 	}
-	return func(ctx context.Context, p slot.Partition) (int64, error) {
+	return func(ctx context.Context, p catalog.Partition) (int64, error) {
 		if w.outbox.NoID {
 			return 0, audit.ErrNoIDs
 		}
@@ -154,7 +155,7 @@ func (w *wiring) lackingOfPartitionFunc() func(context.Context, slot.Partition) 
 }
 
 // countMissing compares the rows of the outbox with Kafka, or those of a partition unless that is nil.
-func (w *wiring) countMissing(ctx context.Context, since time.Time, before string, partition *slot.Partition) (missing int64, err error) {
+func (w *wiring) countMissing(ctx context.Context, since time.Time, before string, partition *catalog.Partition) (missing int64, err error) {
 	conn, err := pg.Connect(ctx, w.hosts.Config(), w.name)
 	if err != nil {
 		return 0, err
@@ -177,7 +178,7 @@ func (w *wiring) countMissing(ctx context.Context, since time.Time, before strin
 	}
 	if partition != nil {
 		opt.Root = partition.Root
-		if opt.Partition, err = slot.InPartitions(ctx, conn, partition.OID); err != nil {
+		if opt.Partition, err = catalog.InPartitions(ctx, conn, partition.OID); err != nil {
 			return 0, pg.Describe(err)
 		}
 	}

@@ -4,11 +4,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/record/tablecheck"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // fits checks a table when a session starts, and logs its mapping notes once.
-func (w *wiring) fits(def *slot.Definition) error {
+func (w *wiring) fits(def *catalog.Definition) error {
 	cfg := w.opt.Config
 	if err := w.outbox.CheckTable(def); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // useCursor gives the relay a source that queries the table, and takes from it what only a slot can do.
@@ -19,7 +20,7 @@ func (w *wiring) useCursor(opt *relay.Options, instance string) {
 		watcher = w
 		return monitor
 	}
-	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, _ streaming.Consumer) (relay.Stream, error) {
+	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *catalog.Published, _ streaming.Consumer) (relay.Stream, error) {
 		w.spare.Close() // polling opens its own connections
 		cfg, at := w.opt.Config, w.hosts.Config()
 		s, err := poll.Open(ctx, poll.Options{

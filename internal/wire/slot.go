@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // useSlot gives the relay a source that streams from a replication slot.
@@ -29,7 +30,7 @@ func (w *wiring) useSlot(opt *relay.Options) {
 	opt.Source.CheckCatalog = w.checkCatalog
 	opt.Source.NewMonitor = w.monitor
 	opt.Source.WatchHolder = w.watchHolder
-	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (relay.Stream, error) {
+	opt.Source.Open = func(ctx context.Context, begin slot.Begin, expected *catalog.Published, consumer streaming.Consumer) (relay.Stream, error) {
 		return w.open(ctx, begin, expected, consumer, onFree)
 	}
 	if opt.Source.Messages { // no table has the events
@@ -53,7 +54,7 @@ func (w *wiring) warmUp(ctx context.Context) {
 	}
 }
 
-func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer, onFree func()) (relay.Stream, error) {
+func (w *wiring) open(ctx context.Context, begin slot.Begin, expected *catalog.Published, consumer streaming.Consumer, onFree func()) (relay.Stream, error) {
 	p := &w.opt.Config.Postgres
 	at := w.hosts.Config()
 	side, err := w.spare.Connect(ctx, at, w.name)

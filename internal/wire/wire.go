@@ -41,6 +41,7 @@ import (
 	"github.com/walpost/walpost/internal/source/watch"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Options are what the configuration does not say.
@@ -220,7 +221,7 @@ type wiring struct {
 	name        string // application_name
 	outbox      *tables.Outbox
 	translator  route.Translator // the stream's
-	selector    slot.Selector    // nil: the configuration names all tables
+	selector    catalog.Selector // nil: the configuration names all tables
 	metrics     *metrics.Metrics
 	store       *checkpoint.Store
 	servers     *topology.Follower

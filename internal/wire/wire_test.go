@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -42,8 +43,8 @@ func TestRelayEndsByItself(t *testing.T) {
 		SlotName: "walpost", Store: emptyStore{}, Translator: translator, Metrics: metrics.New(metrics.Options{Slot: "walpost"}),
 		Source: relay.Source{
 			NewMonitor: func(slot.Watcher) relay.Monitor { return noMonitor{} },
-			Open: func(context.Context, slot.Begin, *slot.Published, streaming.Consumer) (relay.Stream, error) {
-				return nil, &slot.Error{Kind: slot.ErrForeign, Text: "another history"}
+			Open: func(context.Context, slot.Begin, *catalog.Published, streaming.Consumer) (relay.Stream, error) {
+				return nil, &catalog.Error{Kind: slot.ErrForeign, Text: "another history"}
 			},
 		},
 		NewSink: func(acked func([]sink.Ack)) (sink.Sink, error) { return sink.NewStdout(io.Discard, acked), nil },

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/testkit/topic"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 var colIdle = col("idle_transactions_per_s", "idle transactions/s", 1)
@@ -27,7 +27,7 @@ func benchPoll(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	opt := setup.Desired{Source: setup.Window, Slot: polledSlot + ".poll", Tables: []slot.Table{{Schema: "public", Name: "outbox_events"}}}
+	opt := setup.Desired{Source: setup.Window, Slot: polledSlot + ".poll", Tables: []catalog.Table{{Schema: "public", Name: "outbox_events"}}}
 	if _, err := setup.Install(ctx, conf, opt); err != nil {
 		return nil, nil, err
 	}

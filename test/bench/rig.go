@@ -19,7 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proc"
 	"github.com/walpost/walpost/outbox"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -147,7 +147,7 @@ func (r *rig) prepare(ctx context.Context) error {
 	const first = "bench_init" // setup makes all three
 	if _, err := setup.Install(ctx, conf, setup.Desired{
 		Slot: first, Publication: publication, CreateTables: true, Checkpoint: true,
-		Tables: []slot.Table{{Schema: "public", Name: "outbox_events"}},
+		Tables: []catalog.Table{{Schema: "public", Name: "outbox_events"}},
 	}); err != nil {
 		return err
 	}

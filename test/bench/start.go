@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -65,7 +65,7 @@ func (r *rig) initSlot(ctx context.Context, name string) error {
 	}
 	_, err = setup.Install(ctx, conf, setup.Desired{
 		Slot: name, Publication: publication, Checkpoint: true,
-		Tables: []slot.Table{{Schema: "public", Name: "outbox_events"}},
+		Tables: []catalog.Table{{Schema: "public", Name: "outbox_events"}},
 	})
 	return err
 }

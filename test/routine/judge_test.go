@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/topic"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // patience is how long walpost may take for anything. A failed operation costs this much time.
@@ -80,7 +80,7 @@ func (in *installation) awaitComparisons(t *testing.T) {
 	}
 	partitions := queryValue[[]uint32](t, in, `select array_agg(inhrelid order by inhrelid) from pg_inherits where inhparent = 'outbox_events'::regclass`)
 	await(t, "the comparison of attached partitions", func(context.Context) error {
-		attached := queryValue[slot.Published](t, in, `select publication::json from walpost.checkpoint`).Tables[0].Attached
+		attached := queryValue[catalog.Published](t, in, `select publication::json from walpost.checkpoint`).Tables[0].Attached
 		if known := slices.Sorted(maps.Keys(attached.Links)); !slices.Equal(known, partitions) || len(attached.Unchecked) > 0 {
 			return fmt.Errorf("of the partitions %v, the checkpoint has %v, and %v are pending", partitions, known, attached.Unchecked)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // leap is the distance that package poll leaves after a window that another session has opened.
@@ -121,7 +122,7 @@ type pollSession struct {
 }
 
 // openCursor is poll.Open: it takes the lease, and opens a window for the rows that are there.
-func (i *instance) openCursor(ctx context.Context, begin slot.Begin, _ *slot.Published, _ streaming.Consumer) (relay.Stream, error) {
+func (i *instance) openCursor(ctx context.Context, begin slot.Begin, _ *catalog.Published, _ streaming.Consumer) (relay.Stream, error) {
 	if err := begin.Before(); err != nil {
 		return nil, err
 	}
@@ -131,7 +132,7 @@ func (i *instance) openCursor(ctx context.Context, begin slot.Begin, _ *slot.Pub
 	s.renewed.Store(new(time.Now()))
 	err := s.conn.do(ctx, "take the lease", func() error {
 		if c.owner != i && time.Now().Before(c.leaseUntil) {
-			return &slot.Error{Kind: slot.ErrInUse, Text: c.owner.name + " has the lease"}
+			return &catalog.Error{Kind: catalog.ErrInUse, Text: c.owner.name + " has the lease"}
 		}
 		c.epoch++
 		c.owner, c.session, c.leaseUntil, s.epoch = i, s, time.Now().Add(poll.DefaultLease), c.epoch
@@ -173,7 +174,7 @@ func (i *instance) openCursor(ctx context.Context, begin slot.Begin, _ *slot.Pub
 func (s *pollSession) ours() error {
 	switch c := s.pg.cursor; {
 	case c.epoch != s.epoch:
-		return &slot.Error{Kind: slot.ErrInUse, Text: c.owner.name + " has the lease"}
+		return &catalog.Error{Kind: catalog.ErrInUse, Text: c.owner.name + " has the lease"}
 	case c.session != s:
 		return errReset
 	}
@@ -321,8 +322,8 @@ func (s *pollSession) Positions() (received, flushed pglogrepl.LSN, seen time.Ti
 
 func (s *pollSession) HeldUntil() time.Time { return s.renewed.Load().Add(poll.DefaultLease) }
 
-func (s *pollSession) History() slot.History      { return s.history }
-func (s *pollSession) WALEnd() pglogrepl.LSN      { return s.walEnd }
-func (s *pollSession) Published() *slot.Published { return published() }
-func (s *pollSession) Done() <-chan struct{}      { return s.ctx.Done() }
-func (*pollSession) HeldBack() error              { return nil }
+func (s *pollSession) History() slot.History         { return s.history }
+func (s *pollSession) WALEnd() pglogrepl.LSN         { return s.walEnd }
+func (s *pollSession) Published() *catalog.Published { return published() }
+func (s *pollSession) Done() <-chan struct{}         { return s.ctx.Done() }
+func (*pollSession) HeldBack() error                 { return nil }

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // A predecessor can write to a partition until its successor has. This file finds those late copies, and the repeats
@@ -50,11 +51,11 @@ func (c *cluster) termOf(b *batch) writtenIn {
 	return in
 }
 
-type openStream = func(context.Context, slot.Begin, *slot.Published, streaming.Consumer) (relay.Stream, error)
+type openStream = func(context.Context, slot.Begin, *catalog.Published, streaming.Consumer) (relay.Stream, error)
 
 // notingStream makes open remember its stream.
 func (i *instance) notingStream(open openStream) openStream {
-	return func(ctx context.Context, begin slot.Begin, expected *slot.Published, consumer streaming.Consumer) (relay.Stream, error) {
+	return func(ctx context.Context, begin slot.Begin, expected *catalog.Published, consumer streaming.Consumer) (relay.Stream, error) {
 		stream, err := open(ctx, begin, expected, consumer)
 		if err == nil {
 			i.stream.Store(&stream)

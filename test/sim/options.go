@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // This file and snapshot.go adapt the simulated world to package relay, as package wire does the real one.
@@ -67,7 +68,7 @@ func (i *instance) options() relay.Options {
 	return opt
 }
 
-func (i *instance) open(ctx context.Context, begin slot.Begin, _ *slot.Published, _ streaming.Consumer) (relay.Stream, error) {
+func (i *instance) open(ctx context.Context, begin slot.Begin, _ *catalog.Published, _ streaming.Consumer) (relay.Stream, error) {
 	if err := i.postgres.reach(ctx); err != nil {
 		return nil, err
 	}
@@ -154,12 +155,12 @@ func (monitor) Run(ctx context.Context) error {
 	<-ctx.Done()
 	return nil
 }
-func (monitor) Expect(*slot.Published, *slot.Info)              {}
+func (monitor) Expect(*catalog.Published, *slot.Info)           {}
 func (monitor) Outlast(slot.PublicationChange)                  {}
 func (monitor) LookBehind(context.Context, pglogrepl.LSN) error { return nil }
 func (monitor) Latest() slot.Observation                        { return slot.Observation{ChangesKnownTo: math.MaxUint64} }
-func (monitor) Root(context.Context, uint32) (root slot.Table, published, ok bool, err error) {
-	return slot.Table{}, false, false, nil
+func (monitor) Root(context.Context, uint32) (root catalog.Table, published, ok bool, err error) {
+	return catalog.Table{}, false, false, nil
 }
 
 type noMetrics struct{}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // session is a walsender and the slot.Stream at its other end: relay.Stream.
@@ -235,7 +236,7 @@ func (s *session) History() slot.History { return s.history }
 func (s *session) WALEnd() pglogrepl.LSN { return s.walEnd }
 
 // Published is slot.Stream's.
-func (s *session) Published() *slot.Published { return published() }
+func (s *session) Published() *catalog.Published { return published() }
 
 // Done is slot.Stream's.
 func (s *session) Done() <-chan struct{} { return s.done }

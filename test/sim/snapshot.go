@@ -12,6 +12,8 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // snapshot is backfill.Rows and relay.Initial: the outbox table at one moment.
@@ -66,19 +68,19 @@ func (i *instance) initial(ctx context.Context) (relay.Initial, error) {
 	}
 	if s.start > 0 {
 		s.Close(ctx)
-		return nil, &slot.Error{Kind: slot.ErrInUse, Text: "the slot was created by another instance"}
+		return nil, &catalog.Error{Kind: catalog.ErrInUse, Text: "the slot was created by another instance"}
 	}
 	s.start = s.history.LSN
 	return s, nil
 }
 
-// takeSnapshot is slot.OpenSnapshot: one instance at a time reads the table, and only while none streams.
+// takeSnapshot is tablescan.OpenSnapshot: one instance at a time reads the table, and only while none streams.
 func (i *instance) takeSnapshot(ctx context.Context, since pglogrepl.LSN) (*snapshot, error) {
 	pg := i.world.postgres
 	s := &snapshot{conn: pg.connect(i), since: since}
 	err := s.conn.do(ctx, "take a snapshot", func() error {
 		if pg.active != nil || pg.isTableRead() {
-			return &slot.Error{Kind: slot.ErrInUse, Text: "the slot is in use, or another instance reads the table"}
+			return &catalog.Error{Kind: catalog.ErrInUse, Text: "the slot is in use, or another instance reads the table"}
 		}
 		if ctx.Err() != nil { // the caller has given up
 			return ctx.Err()
@@ -102,16 +104,16 @@ func (s *snapshot) Start() pglogrepl.LSN  { return s.start }
 func (s *snapshot) Fingerprint() string   { return published().Mark() }
 func (s *snapshot) Taken() time.Time      { return s.taken }
 
-func (s *snapshot) Tables() []*slot.Definition {
-	def := &slot.Definition{Table: outbox, OID: relationOID, Persistent: true}
+func (s *snapshot) Tables() []*catalog.Definition {
+	def := &catalog.Definition{Table: outbox, OID: relationOID, Persistent: true}
 	for _, name := range columns {
-		def.Columns = append(def.Columns, slot.Column{Name: name, Type: "text", TypeOID: 25, TypeMod: -1})
+		def.Columns = append(def.Columns, catalog.Column{Name: name, Type: "text", TypeOID: 25, TypeMod: -1})
 	}
-	return []*slot.Definition{def}
+	return []*catalog.Definition{def}
 }
 
 // Rows takes a while, so that faults can meet a backfill.
-func (s *snapshot) Rows(ctx context.Context, _ *slot.Definition, each func([][]byte, *slot.Long) error) error {
+func (s *snapshot) Rows(ctx context.Context, _ *catalog.Definition, each func([][]byte, *tablescan.Long) error) error {
 	rest, skip := s.unread()
 	for piece := range slices.Chunk(rest, 4) {
 		time.Sleep(100 * time.Millisecond)
@@ -195,9 +197,9 @@ func (s *snapshot) Close(context.Context) {
 }
 
 // Anchor answers for a table that is never truncated or rewritten.
-func (s *snapshot) Anchor(_ context.Context, _ *slot.Definition, recent []string) (slot.Anchor, error) {
+func (s *snapshot) Anchor(_ context.Context, _ *catalog.Definition, recent []string) (tablescan.Anchor, error) {
 	rows := s.table.table(0)
-	a := slot.Anchor{NeverTruncated: true, Older: len(rows) > 0 && rows[0].commit < s.since}
+	a := tablescan.Anchor{NeverTruncated: true, Older: len(rows) > 0 && rows[0].commit < s.since}
 	if a.Kept = a.Older; len(recent) > 0 && s.since > 0 {
 		xid, _ := splitEntry(recent[0])
 		a.Kept = !s.table.deletedSince(xid)
@@ -205,30 +207,30 @@ func (s *snapshot) Anchor(_ context.Context, _ *slot.Definition, recent []string
 	return a, nil
 }
 
-func (*snapshot) Narrow(context.Context, *slot.Definition, slot.Narrowing) (slot.Narrowed, error) {
-	return slot.ByID, nil
+func (*snapshot) Narrow(context.Context, *catalog.Definition, tablescan.Narrowing) (tablescan.Narrowed, error) {
+	return tablescan.ByID, nil
 }
 
 // Survey finds no topic to search, because no other slot reads the table.
-func (*snapshot) Survey(context.Context, *slot.Definition) (backfill.Survey, error) {
+func (*snapshot) Survey(context.Context, *catalog.Definition) (backfill.Survey, error) {
 	return backfill.Survey{}, nil
 }
 
 // TimeColumn finds none, because the simulator has no consumer that sweeps.
-func (*snapshot) TimeColumn(context.Context, *slot.Definition) (slot.TimeColumn, error) {
-	return slot.TimeColumn{Index: -1}, nil
+func (*snapshot) TimeColumn(context.Context, *catalog.Definition) (tablescan.TimeColumn, error) {
+	return tablescan.TimeColumn{Index: -1}, nil
 }
 
 // There is one table, without partitions, and its rows keep their payloads.
 
-func (*snapshot) Above(context.Context, string) (string, error) { return "", nil }
-func (*snapshot) Refused(backfill.Selection) *problem.Error     { return nil }
-func (*snapshot) Beyond() string                                { return "" }
-func (*snapshot) Emptied(backfill.Selection) *problem.Error     { return nil }
-func (*snapshot) Unread(context.Context) ([]slot.Table, error)  { return nil, nil }
+func (*snapshot) Above(context.Context, string) (string, error)   { return "", nil }
+func (*snapshot) Refused(backfill.Selection) *problem.Error       { return nil }
+func (*snapshot) Beyond() string                                  { return "" }
+func (*snapshot) Emptied(backfill.Selection) *problem.Error       { return nil }
+func (*snapshot) Unread(context.Context) ([]catalog.Table, error) { return nil, nil }
 func (*snapshot) Written(context.Context, string, string, bool) (written, known bool, err error) {
 	return false, true, nil
 }
-func (*snapshot) Replaced(context.Context, string, []*slot.Definition) ([]slot.Table, error) {
+func (*snapshot) Replaced(context.Context, string, []*catalog.Definition) ([]catalog.Table, error) {
 	return nil, nil
 }

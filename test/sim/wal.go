@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // row is an outbox row of the schedule.
@@ -83,10 +83,10 @@ func appendTime(b []byte, at time.Time) []byte {
 
 const relationOID = 16384
 
-var outbox = slot.Table{Schema: "public", Name: "outbox_events"}
+var outbox = catalog.Table{Schema: "public", Name: "outbox_events"}
 
-func published() *slot.Published {
-	return &slot.Published{Tables: []slot.PublishedTable{{Table: outbox, OID: relationOID}}}
+func published() *catalog.Published {
+	return &catalog.Published{Tables: []catalog.PublishedTable{{Table: outbox, OID: relationOID}}}
 }
 
 var columns = []string{"event_id", "aggregate_type", "aggregate_id", "event_type", "payload"}

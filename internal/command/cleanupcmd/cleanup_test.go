@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestPlanSaysWhyRowsAreKept(t *testing.T) {
@@ -65,7 +65,7 @@ func TestHoldOptions(t *testing.T) {
 
 func TestProgressCountsTables(t *testing.T) {
 	t.Parallel()
-	tables := []retention.Table{{Def: &slot.Definition{Table: slot.Table{Schema: "a", Name: "t"}}}, {Def: &slot.Definition{Table: slot.Table{Schema: "b", Name: "t"}}}}
+	tables := []retention.Table{{Def: &catalog.Definition{Table: catalog.Table{Schema: "a", Name: "t"}}}, {Def: &catalog.Definition{Table: catalog.Table{Schema: "b", Name: "t"}}}}
 	if several, one := progressLabels(tables)["b.t"], progressLabels(tables[:1])["a.t"]; !strings.Contains(several, "2 of 2") || one != "blocks of a.t" {
 		t.Errorf("got %q and %q", several, one)
 	}

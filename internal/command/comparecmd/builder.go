@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // builder turns rows into what walpost would publish.
@@ -153,11 +153,11 @@ func (b *builder) findTable(ctx context.Context, rel *decoder.Relation) (*table,
 	}
 	index, selected := b.translator.Lookup(rel.Namespace, rel.Name)
 	if !selected {
-		root, _, _, err := slot.Root(ctx, b.Conn, "", rel.OID)
+		root, _, _, err := catalog.Root(ctx, b.Conn, "", rel.OID)
 		if err != nil {
 			return nil, err
 		}
-		root = cmp.Or(root, slot.Table{Schema: rel.Namespace, Name: rel.Name})
+		root = cmp.Or(root, catalog.Table{Schema: rel.Namespace, Name: rel.Name})
 		adopted, err := b.translator.(route.Adopter).Adopt(ctx, rel, root.Schema, root.Name)
 		if err != nil {
 			return nil, err

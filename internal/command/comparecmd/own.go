@@ -26,6 +26,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Limits of the query for one table's waiting rows.
@@ -40,7 +41,7 @@ var withoutReplication = problem.Do("without logical replication, set up polling
 type ownRelay struct {
 	*comparison
 	matcher *ownMatcher
-	defs    []*slot.Definition
+	defs    []*catalog.Definition
 }
 
 func (c *ownRelay) prepare(ctx context.Context) (err error) {
@@ -135,7 +136,7 @@ func (c *ownRelay) finish() *Result {
 }
 
 // checkOutbox returns the outbox tables if they fit the mapping and a new slot would deliver their inserts.
-func (c *ownRelay) checkOutbox(ctx context.Context) (defs []*slot.Definition, _ error) {
+func (c *ownRelay) checkOutbox(ctx context.Context) (defs []*catalog.Definition, _ error) {
 	if c.Config.Messages() {
 		return nil, cli.UsageError("compare reads an outbox table, and source message has none", problem.Do("%q prints the records", walpost.RunStdout))
 	}
@@ -144,7 +145,7 @@ func (c *ownRelay) checkOutbox(ctx context.Context) (defs []*slot.Definition, _ 
 		return nil, err
 	}
 	for _, name := range selected.Candidates {
-		def, err := slot.FindTable(ctx, c.Conn, name)
+		def, err := catalog.FindTable(ctx, c.Conn, name)
 		if err != nil {
 			return nil, err
 		}
@@ -163,16 +164,16 @@ func (c *ownRelay) checkOutbox(ctx context.Context) (defs []*slot.Definition, _ 
 		return nil, &problem.Error{Err: err, Fix: problem.RemedyOf(err).OrElse(withoutReplication)}
 	}
 	desired := setup.Desired{Publication: c.Config.Postgres.Publication, Tables: selected.Candidates}
-	if found, err := slot.FindPublication(ctx, c.Conn, desired.Publication); err == nil && found == nil {
+	if found, err := catalog.FindPublication(ctx, c.Conn, desired.Publication); err == nil && found == nil {
 		return nil, cli.UsageError(fmt.Sprintf("publication %q does not exist; have the table's owner create it, which retains no WAL", desired.Publication),
 			problem.SQL(desired.CreatePublicationSQL()))
 	}
-	_, err = slot.CheckPublication(ctx, c.Conn, desired.Publication, desired.Tables)
+	_, err = catalog.CheckPublication(ctx, c.Conn, desired.Publication, desired.Tables)
 	return defs, err
 }
 
 // readBacklog returns the keys of the rows that the old relay may still have to publish.
-func (c *ownRelay) readBacklog(ctx context.Context, defs []*slot.Definition) (map[string]bool, error) {
+func (c *ownRelay) readBacklog(ctx context.Context, defs []*catalog.Definition) (map[string]bool, error) {
 	backlog := map[string]bool{"": true} // records without a key have no order
 	for _, def := range defs {
 		var keys []string
@@ -198,7 +199,7 @@ func (c *ownRelay) readBacklog(ctx context.Context, defs []*slot.Definition) (ma
 
 // waitingKeys selects a table's rows by the condition that init would propose, or else by its snapshot_condition.
 // Without either, every row counts as waiting, as it does for a relay that deletes.
-func (c *ownRelay) waitingKeys(ctx context.Context, def *slot.Definition) ([]string, error) {
+func (c *ownRelay) waitingKeys(ctx context.Context, def *catalog.Definition) ([]string, error) {
 	name := pg.QuoteQualified(def.Schema, def.Name)
 	var key string
 	if plan := rows.PlanOf(c.Config, def); plan != nil {

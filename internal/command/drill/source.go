@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/source/setup"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // This file has all that differs between a drill with a slot and one that polls.
@@ -27,7 +27,7 @@ func (a *arena) source() string {
 
 // makeSource makes publication and slot, or the cursor.
 func (a *arena) makeSource(ctx context.Context) error {
-	opt := setup.Desired{Slot: a.source(), Publication: a.name, Tables: []slot.Table{{Schema: a.name, Name: "outbox_events"}}, Wait: 20 * time.Second}
+	opt := setup.Desired{Slot: a.source(), Publication: a.name, Tables: []catalog.Table{{Schema: a.name, Name: "outbox_events"}}, Wait: 20 * time.Second}
 	if !a.opt.Polls {
 		_, err := setup.Install(ctx, a.opt.Conn, opt)
 		return err

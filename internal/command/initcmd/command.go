@@ -23,7 +23,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/setup"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // initFlags are those that only init has.
@@ -140,7 +140,7 @@ func runInit(a *command.App, cmd *cobra.Command, f initFlags) error {
 		Copy:      f.copy,
 		Original:  f.original,
 		OlderRows: olderRows(cfg, outbox),
-		Confirm:   func(warning *slot.Error) error { return confirmWarning(a, warning) },
+		Confirm:   func(warning *catalog.Error) error { return confirmWarning(a, warning) },
 		Relays:    f.relays,
 		Writers:   f.writers,
 		Deletes:   cfg.Retention.Published > 0,
@@ -194,7 +194,7 @@ func olderRows(cfg *config.Config, outbox *tables.Outbox) setup.OlderRows {
 }
 
 // confirmWarning prints a warning. On a terminal, it asks whether to go on.
-func confirmWarning(a *command.App, warning *slot.Error) error {
+func confirmWarning(a *command.App, warning *catalog.Error) error {
 	a.Warn(warning.Text, warning.Remedy())
 	if a.JSON() || !cli.IsTerminal(a.Stdin) || !cli.IsTerminal(a.Stderr) {
 		return nil

@@ -21,6 +21,7 @@ import (
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // "walpost init" sets the database up, and warns of what will trouble a relay.
@@ -120,7 +121,7 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 }
 
 // refuseUnsentIndex is tablecheck.CheckUnsentIndexes, except for a connector, which only gets a warning.
-func refuseUnsentIndex(ctx context.Context, s *command.Session, tables []slot.Table) error {
+func refuseUnsentIndex(ctx context.Context, s *command.Session, tables []catalog.Table) error {
 	if s.Connector != nil || pg.CheckSchemaOwners(ctx, s.Conn.PgConn()) != nil { // the set-up refuses the tables of another role
 		return nil
 	}
@@ -164,7 +165,7 @@ func noteInsertsOnly(ctx context.Context, s *command.Session, result *setup.Repo
 	if !hasCreatedPublication(result) || s.Outbox.Publication == start.OwnPublication(s.Config.Postgres.Slot) {
 		return
 	}
-	p, err := slot.FindPublication(ctx, s.Conn, s.Outbox.Publication)
+	p, err := catalog.FindPublication(ctx, s.Conn, s.Outbox.Publication)
 	if err == nil && p != nil && p.AllTables {
 		s.Note(fmt.Sprintf("publication %q covers all tables, but only inserts: other connectors need their own publication, with another publication.name", p.Name))
 	}
@@ -215,11 +216,11 @@ func refuseNeedlessSlot(ctx context.Context, a *command.App, cfg *config.Config)
 
 // warnOfColumns says where ids can come once more, and which columns PostgreSQL does not publish. What
 // cannot be looked at is not told.
-func warnOfColumns(ctx context.Context, s *command.Session, tables []slot.Table) {
+func warnOfColumns(ctx context.Context, s *command.Session, tables []catalog.Table) {
 	if info, err := s.Source.Inspect(ctx, s.Conn); err == nil {
 		s.WarnOfServer(s.Config, info)
 	}
-	if reused, ok := errors.AsType[*slot.Error](s.Outbox.Reused(ctx, s.Conn, tables)); ok {
+	if reused, ok := errors.AsType[*catalog.Error](s.Outbox.Reused(ctx, s.Conn, tables)); ok {
 		s.Warn(reused.Error(), reused.Remedy())
 	}
 	counted, err := s.Outbox.Counted(ctx, s.Conn, tables)
@@ -229,14 +230,14 @@ func warnOfColumns(ctx context.Context, s *command.Session, tables []slot.Table)
 	}
 }
 
-func warnAll(a *command.App, warnings []*slot.Error) {
+func warnAll(a *command.App, warnings []*catalog.Error) {
 	for _, w := range warnings {
 		a.Warn(w.Text, w.Remedy())
 	}
 }
 
 // reportTopics shows the topics of existing rows. A role without SELECT gets no report.
-func reportTopics(ctx context.Context, s *command.Session, tables []slot.Table) {
+func reportTopics(ctx context.Context, s *command.Session, tables []catalog.Table) {
 	report, _ := tablecheck.ReviewTopics(ctx, s.Conn, s.Config, tables)
 	if report.Routes != "" && !s.JSON() {
 		s.Note(report.Routes)
@@ -248,7 +249,7 @@ func reportTopics(ctx context.Context, s *command.Session, tables []slot.Table) 
 }
 
 // ProposeMapping prints a configuration to stdout if a command has failed for want of a mapping. It returns the error to report.
-func ProposeMapping(ctx context.Context, a *command.App, cfg *config.Config, tables []slot.Table, failure error, again walpost.Command) error {
+func ProposeMapping(ctx context.Context, a *command.App, cfg *config.Config, tables []catalog.Table, failure error, again walpost.Command) error {
 	if reject, ok := errors.AsType[*event.Reject](failure); !ok || !reject.Unmapped || a.Connector != nil {
 		return failure
 	}
@@ -279,8 +280,8 @@ func ProposeMapping(ctx context.Context, a *command.App, cfg *config.Config, tab
 	if cfg.File != "" {
 		save = "merge it into " + cfg.File
 	}
-	return &slot.Error{
-		Kind: slot.ErrTable, Text: failure.Error(),
+	return &catalog.Error{
+		Kind: catalog.ErrTable, Text: failure.Error(),
 		Fix: problem.Do("check the mapping that is proposed on standard output, %s, and run %q again", save, again),
 	}
 }

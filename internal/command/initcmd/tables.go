@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/source/setup"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // addSelected completes opt with the tables that patterns match, and with the change that adds them to an existing
@@ -30,7 +30,7 @@ func addSelected(ctx context.Context, s *command.Session, opt *setup.Desired) er
 		return err
 	}
 	if len(unfit) < len(opt.Tables) { // otherwise the set-up proposes a mapping
-		opt.Tables = slices.DeleteFunc(opt.Tables, func(t slot.Table) bool {
+		opt.Tables = slices.DeleteFunc(opt.Tables, func(t catalog.Table) bool {
 			if unfit[t] == nil || !s.Outbox.Selects(t) {
 				return false
 			}
@@ -38,7 +38,7 @@ func addSelected(ctx context.Context, s *command.Session, opt *setup.Desired) er
 			return true
 		})
 	}
-	p, err := slot.FindPublication(ctx, s.Conn, opt.Publication)
+	p, err := catalog.FindPublication(ctx, s.Conn, opt.Publication)
 	if p == nil {
 		return err
 	}

@@ -22,19 +22,20 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // table is an outbox table with its mapping.
 type table struct {
-	*slot.Definition
+	*catalog.Definition
 	maker  *rows.Maker
 	lookup route.Columns
 }
 
 // index returns the position of a column in a row, or -1.
 func (t table) index(column string) int {
-	return slices.IndexFunc(t.Columns, func(c slot.Column) bool { return c.Name == column })
+	return slices.IndexFunc(t.Columns, func(c catalog.Column) bool { return c.Name == column })
 }
 
 // place returns the topic and key of the maker's current row. The topic is empty if either is unknown.
@@ -115,7 +116,7 @@ func equals(column, value string) string {
 // rowTime returns the SQL that dates a row, or "" if no column does so in a known time zone.
 func (s *search) rowTime(ctx context.Context, db *command.Session, t table) (string, error) {
 	column := cmp.Or(s.TimeColumn, db.Config.Retention.TimeColumn)
-	times, err := db.RowTimes(ctx, []*slot.Definition{t.Definition}, column)
+	times, err := db.RowTimes(ctx, []*catalog.Definition{t.Definition}, column)
 	written := times[t.String()]
 	if err != nil || t.LacksZone(written) {
 		return "", err
@@ -141,7 +142,7 @@ func (s *search) readTable(ctx context.Context, db *command.Session, t table, pe
 	searched := t.String() + " (all rows, which are undated)"
 	if written != "" {
 		where += " and " + pg.NotBefore(written, s.From)
-		micros = "(extract(epoch from " + slot.Finite(written) + ") * 1000000)::bigint"
+		micros = "(extract(epoch from " + tablescan.Finite(written) + ") * 1000000)::bigint"
 		searched = t.String()
 	}
 	var columns []string
@@ -154,7 +155,7 @@ func (s *search) readTable(ctx context.Context, db *command.Session, t table, pe
 		if _, err := db.Conn.Exec(ctx, scanSettings); err != nil {
 			return pg.Describe(err)
 		}
-		return slot.EachRow(ctx, db.Conn, t.Definition, columns, clauses, func(row [][]byte, long *slot.Long) error {
+		return tablescan.EachRow(ctx, db.Conn, t.Definition, columns, clauses, func(row [][]byte, long *tablescan.Long) error {
 			e := s.eventOfRow(t, row, long)
 			e.republish = republishStep(db, t, e.id)
 			s.expect(e.Topic, e.Key)
@@ -171,7 +172,7 @@ func (s *search) readTable(ctx context.Context, db *command.Session, t table, pe
 }
 
 // eventOfRow translates a row, whose columns are followed by its time and by whether it is pending.
-func (s *search) eventOfRow(t table, row [][]byte, long *slot.Long) *event {
+func (s *search) eventOfRow(t table, row [][]byte, long *tablescan.Long) *event {
 	n := len(t.Columns)
 	var written time.Time
 	if micros, err := strconv.ParseInt(string(row[n]), 10, 64); err == nil {

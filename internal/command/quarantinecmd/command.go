@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // New returns the command "walpost quarantine".
@@ -100,7 +100,7 @@ including the headers, stays the same.`
 }
 
 // printList prints the result of list. elsewhere are the quarantines of other slots that no relay empties.
-func printList(s *command.Session, summary checkpoint.QuarantineSummary, events []Event, elsewhere []*slot.Error) error {
+func printList(s *command.Session, summary checkpoint.QuarantineSummary, events []Event, elsewhere []*catalog.Error) error {
 	if s.JSON() {
 		return cli.WriteJSON(s.Stdout, struct {
 			Events int64   `json:"events"`

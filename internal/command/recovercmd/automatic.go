@@ -23,6 +23,7 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -72,11 +73,11 @@ func (a *Automatic) Attempt(ctx context.Context) error {
 		return err
 	}
 	state := pg.SQLState(err)
-	if e, ok := errors.AsType[*slot.Error](err); ok {
+	if e, ok := errors.AsType[*catalog.Error](err); ok {
 		state = cmp.Or(e.SQLState, state)
 	}
 	switch {
-	case pg.IsLocked(err), state == pgerrcode.LockNotAvailable, state == pgerrcode.QueryCanceled, errors.Is(err, slot.ErrInUse): // as behind an open transaction
+	case pg.IsLocked(err), state == pgerrcode.LockNotAvailable, state == pgerrcode.QueryCanceled, errors.Is(err, catalog.ErrInUse): // as behind an open transaction
 		return &Postponed{health.SlotMissing, err}
 	case state == pgerrcode.TooManyConnections: // this wait is not announced, which frees a connection
 		return &Postponed{health.TooManyConnections, err}

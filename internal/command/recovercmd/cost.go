@@ -26,7 +26,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // The limits of an estimate. An event takes about 100 bytes of memory.
@@ -196,7 +196,7 @@ func (e *Estimate) eachRecord(ctx context.Context, preview backfill.Rows, select
 		change := &maker.Change
 		maker.Snapshot, change.Transaction.CommitTime = true, time.Now()
 		var record sink.Record
-		if err := preview.Rows(ctx, def, func(row [][]byte, long *slot.Long) error {
+		if err := preview.Rows(ctx, def, func(row [][]byte, long *tablescan.Long) error {
 			publish, err := maker.Record(row, long, &record)
 			if event.IsRegistryAway(err) {
 				return err

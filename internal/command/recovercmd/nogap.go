@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // noGap is the answer where no gap is known, and the slot is there or the relay polls.
@@ -30,7 +31,7 @@ func (r *recovering) noGap(ctx context.Context) error {
 	}
 	selected, err := r.Outbox.Select(ctx, r.Conn)
 	if err == nil {
-		_, err = slot.CheckPublication(ctx, r.SlotConn, r.Config.Postgres.Publication, selected.Tables)
+		_, err = catalog.CheckPublication(ctx, r.SlotConn, r.Config.Postgres.Publication, selected.Tables)
 	}
 	if err != nil { // events may be missing soon
 		return err

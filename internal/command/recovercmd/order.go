@@ -5,7 +5,8 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/words"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // warnOfOrder names the tables whose backfill can swap the events of one transaction, because the server has taken
@@ -15,12 +16,12 @@ func (r *recovering) warnOfOrder(ctx context.Context) {
 		return
 	}
 	var names []string
-	defs, _ := slot.FindTables(ctx, r.Conn, r.tables)
+	defs, _ := catalog.FindTables(ctx, r.Conn, r.tables)
 	for _, t := range r.tables {
 		if defs[t] == nil {
 			continue
 		}
-		if replayed, _ := slot.OrderIsReplayed(ctx, r.Conn, defs[t]); replayed {
+		if replayed, _ := tablescan.OrderIsReplayed(ctx, r.Conn, defs[t]); replayed {
 			names = append(names, t.String())
 		}
 	}

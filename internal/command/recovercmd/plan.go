@@ -22,6 +22,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func (r *recovering) steps(ctx context.Context) (steps []string) {
@@ -235,7 +236,7 @@ func (r *recovering) warnOfCapacity(ctx context.Context) {
 	if !r.info.Exists {
 		needed++
 	}
-	if e, ok := errors.AsType[*slot.Error](slot.CheckFree(ctx, r.SlotConn, needed)); ok {
+	if e, ok := errors.AsType[*catalog.Error](slot.CheckFree(ctx, r.SlotConn, needed)); ok {
 		r.Warn("the relay briefly needs a second slot to read the table; without it, newer events are published before those of the gap: "+e.Text, e.Remedy().Then("do that before the relay starts"))
 	}
 }

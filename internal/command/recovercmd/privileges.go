@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // unreadable is a table that the relay's role may not read, or from which row-level security hides rows.
@@ -34,7 +34,7 @@ select relay.name, n.nspname, c.relname, denied, hidden,
  where denied or hidden`
 
 func (r *recovering) findUnreadable(ctx context.Context) ([]unreadable, error) {
-	schemas, names := slot.SplitTables(r.tables)
+	schemas, names := catalog.SplitTables(r.tables)
 	rows, _ := r.SlotConn.Query(ctx, unreadableSQL, r.Config.Postgres.Slot, schemas, names)
 	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[unreadable])
 	if err != nil {

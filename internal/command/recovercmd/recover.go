@@ -30,6 +30,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Options are the operator's choices.
@@ -207,8 +208,8 @@ type recovering struct {
 	flags   Options
 	wanted  checkpoint.Wanted
 	info    *slot.Info
-	slotErr error        // the slot is missing or lost
-	tables  []slot.Table // the configured ones, or those that a connector selects
+	slotErr error           // the slot is missing or lost
+	tables  []catalog.Table // the configured ones, or those that a connector selects
 	gaps    []checkpoint.Gap
 	left    []int64       // open gaps that --gap does not name
 	unread  []unreadable  // what the relay needs to read, and may not
@@ -462,7 +463,7 @@ func (r *recovering) replaceSlot(ctx context.Context, onlySlot bool) error {
 	}
 	set, _ := r.Outbox.Resolve(ctx, r.SlotConn, tables.ForSnapshot) // the set-up reports a problem that concerns all tables
 	leftOut := set.In(tables.Unfit, tables.Refused).Names()
-	readable := slices.DeleteFunc(slices.Clone(opt.Tables), func(t slot.Table) bool { return slices.Contains(leftOut, t) })
+	readable := slices.DeleteFunc(slices.Clone(opt.Tables), func(t catalog.Table) bool { return slices.Contains(leftOut, t) })
 	if len(readable) < len(opt.Tables) { // the backfill reports the others, which may be in the publication
 		opt.Tables, opt.WiderPublication = readable, true
 	}

@@ -22,6 +22,8 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // The plan of a replay: what it publishes, what it leaves out, and why it is refused.
@@ -126,7 +128,7 @@ type replayNewer struct {
 }
 
 // add counts the rows of another table.
-func (p *replayPlan) add(s slot.Span) {
+func (p *replayPlan) add(s tablescan.Span) {
 	if s.Rows == 0 {
 		return
 	}
@@ -181,12 +183,12 @@ func (r *replaying) count(ctx context.Context) error {
 	var done, total int64
 	err := r.source.Read(ctx, r.place(), Reader{
 		Progress: show,
-		Begin: func(table *slot.Definition, rows int64, order slot.Order) {
+		Begin: func(table *catalog.Definition, rows int64, order tablescan.Order) {
 			done, total = 0, rows
 			p.orders = append(p.orders, orderText(table, order))
 		},
 		Newer: p.add,
-		Lost:  func(*slot.Definition) { p.lost = true },
+		Lost:  func(*catalog.Definition) { p.lost = true },
 		Event: func(rec *sink.Record) error {
 			p.Events++
 			p.Bytes += recordBytes(rec)
@@ -255,7 +257,7 @@ func recordBytes(rec *sink.Record) int64 {
 	return int64(n)
 }
 
-func orderText(table *slot.Definition, order slot.Order) string {
+func orderText(table *catalog.Definition, order tablescan.Order) string {
 	text := fmt.Sprintf("read %s in the order of %s", table, strings.ReplaceAll(order.By, pg.RowAge("xmin"), "age(xmin)"))
 	if order.Replayed {
 		text += "; after a failover, events of one transaction may be reordered"

@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/source"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // TestReplayBesideAGap: the plan does not name "walpost recover" where that publishes nothing.
@@ -30,9 +30,9 @@ func TestReplayIsNotComplete(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	r := &replaying{flags: &Options{}}
-	r.plan.add(slot.Span{Rows: 2, First: at, Last: at.Add(time.Minute)})
-	r.plan.add(slot.Span{Rows: 1, First: at.Add(-time.Minute), Last: at})
-	r.plan.add(slot.Span{})
+	r.plan.add(tablescan.Span{Rows: 2, First: at, Last: at.Add(time.Minute)})
+	r.plan.add(tablescan.Span{Rows: 1, First: at.Add(-time.Minute), Last: at})
+	r.plan.add(tablescan.Span{})
 	want := "run this again with --from 2026-01-02T03:03:05Z --to 2026-01-02T03:05:05.000001Z"
 	if plan := strings.Join(r.steps(), "\n"); !strings.Contains(plan, "skip 3 rows that were written from 2026-01-02T03:03:05Z to 2026-01-02T03:05:05Z") || !strings.Contains(plan, want) {
 		t.Errorf("plan:\n%s", plan)
@@ -41,7 +41,7 @@ func TestReplayIsNotComplete(t *testing.T) {
 		t.Errorf("none is published: %v", err)
 	}
 	r.plan = replayPlan{}
-	r.plan.add(slot.Span{Rows: 1})
+	r.plan.add(tablescan.Span{Rows: 1})
 	if plan := strings.Join(r.steps(), "\n"); !strings.Contains(plan, "1 of the newest rows") || strings.Contains(plan, "--from") {
 		t.Errorf("without times:\n%s", plan)
 	}

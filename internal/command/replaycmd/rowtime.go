@@ -8,7 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // prepareRowTimes records what dates the rows of a new run, and checks that it suits a range of time.
@@ -64,7 +64,7 @@ func (r *replaying) originalRowTimes(ctx context.Context) (map[string]string, er
 		}
 		inUTC := *def
 		inUTC.TimeZone = ""
-		times, err := r.RowTimes(ctx, []*slot.Definition{&inUTC}, cmp.Or(r.sel.TimeColumn, column))
+		times, err := r.RowTimes(ctx, []*catalog.Definition{&inUTC}, cmp.Or(r.sel.TimeColumn, column))
 		if err != nil {
 			return nil, err
 		}

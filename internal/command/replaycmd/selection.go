@@ -8,7 +8,8 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Selection says which events are published again, and where. It is kept with the run, so
@@ -22,7 +23,7 @@ type Selection struct {
 	Events     []string            `json:"events,omitempty"`   // ids
 	ToTopic    string              `json:"to_topic,omitempty"` // empty: where they belong
 	Ordered    string              `json:"order,omitempty"`    // what Order was when the run began; only to be compared
-	// Order is that of slot.SnapshotOptions. It is SQL: it comes from the configuration, and never
+	// Order is that of tablescan.SnapshotOptions. It is SQL: it comes from the configuration, and never
 	// from the database.
 	Order string `json:"-"`
 	// WrittenBefore is a point, as pg.WrittenAfter takes it: what was written before is published.
@@ -46,7 +47,7 @@ type Selection struct {
 
 // keepReadable adds the tables that cannot be read to Unread, and returns the others. A table that was fixed since the
 // run began stays out, because the run may have passed it. One that only waits to be published has nothing to replay.
-func (s *Selection) keepReadable(set tables.Set) []*slot.Definition {
+func (s *Selection) keepReadable(set tables.Set) []*catalog.Definition {
 	for _, name := range set.In(tables.Rejected, tables.Unfit, tables.Refused).Strings() {
 		if !slices.Contains(s.Unread, name) {
 			s.Unread = append(s.Unread, name)
@@ -64,8 +65,8 @@ func (s *Selection) Empty() bool {
 func (s *Selection) hasRange() bool { return !s.From.IsZero() || !s.To.IsZero() }
 
 // rows is the part of the selection that the database makes.
-func (s *Selection) rows(plan route.Plan) (slot.Selection, error) {
-	rows := slot.Selection{From: s.From, To: s.To, TimeColumn: s.TimeColumn, WrittenBefore: s.WrittenBefore, Order: s.Order}
+func (s *Selection) rows(plan route.Plan) (tablescan.Selection, error) {
+	rows := tablescan.Selection{From: s.From, To: s.To, TimeColumn: s.TimeColumn, WrittenBefore: s.WrittenBefore, Order: s.Order}
 	found, ok := plan.(route.LookupPlan)
 	if len(s.Aggregates)+len(s.Events) == 0 {
 		return rows, nil

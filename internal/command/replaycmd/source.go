@@ -16,14 +16,15 @@ import (
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Source gives the selected events as the relay has published them.
 type Source struct {
 	Conn       *pgx.Conn // for it alone
-	Tables     []*slot.Definition
-	Were       map[uint32]slot.Table // the names that tables had which were renamed, by their OIDs
+	Tables     []*catalog.Definition
+	Were       map[uint32]catalog.Table // the names that tables had which were renamed, by their OIDs
 	Translator route.Translator
 	Selection  Selection
 	Withheld   *checkpoint.Withheld // nil: there is no quarantine
@@ -37,7 +38,7 @@ type Source struct {
 	groups  map[string]struct{} // of Withheld
 	names   []string            // of the tables, as the Translator has them
 	record  sink.Record
-	cursors map[uint32]*slot.Cursor // by table, so that a second Read needs no second scan
+	cursors map[uint32]*tablescan.Cursor // by table, so that a second Read needs no second scan
 }
 
 // Place is where a Source is: after a row of a table. The zero value is the beginning.
@@ -60,11 +61,11 @@ type Reader struct {
 	// Progress shows that a table is being searched. It may be nil.
 	Progress *cli.Progress
 	// Begin is told of each table: how many rows it has, and how they are sorted.
-	Begin func(table *slot.Definition, rows int64, order slot.Order)
+	Begin func(table *catalog.Definition, rows int64, order tablescan.Order)
 	// Newer is told which rows of a table are left out because an older transaction was open; may be nil.
-	Newer func(slot.Span)
+	Newer func(tablescan.Span)
 	// Lost is told that the row is gone after which the reading was to begin; may be nil.
-	Lost func(table *slot.Definition)
+	Lost func(table *catalog.Definition)
 	// AtOnce is how many rows are read before After is called. Default 500.
 	AtOnce int
 	// Event gets a record, good until it returns.
@@ -95,8 +96,8 @@ func (s *Source) Read(ctx context.Context, from Place, r Reader) error {
 		from = Place{}
 	}
 	if from.Table != "" {
-		return &slot.Error{
-			Kind: slot.ErrTable, Text: "the run stopped in " + from.Table + ", which is no longer a readable outbox table",
+		return &catalog.Error{
+			Kind: catalog.ErrTable, Text: "the run stopped in " + from.Table + ", which is no longer a readable outbox table",
 			HintText: "fix the table and resume again; or omit --resume, and select the events again",
 		}
 	}
@@ -126,14 +127,14 @@ func (s *Source) group(topic string, key []byte, all bool) string {
 	return topic + "\x00" + string(key) // no topic has this character
 }
 
-func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r *Reader) error {
+func (s *Source) table(ctx context.Context, def *catalog.Definition, from string, r *Reader) error {
 	maker, _, err := rows.ConfiguredMaker(ctx, s.Translator, def, s.Were)
 	if err != nil {
 		return err
 	}
 	sel, err := s.Selection.rows(maker.Plan)
 	if err != nil {
-		return &slot.Error{Kind: slot.ErrTable, Text: def.String() + ": " + err.Error(), HintText: "select by topic or time"}
+		return &catalog.Error{Kind: catalog.ErrTable, Text: def.String() + ": " + err.Error(), HintText: "select by topic or time"}
 	}
 	sel.Others = len(s.Tables) > 1
 	cursor, err := s.openCursor(ctx, def, sel, r.Progress)
@@ -168,7 +169,7 @@ func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r
 		}
 	}
 	for {
-		passed, err := cursor.Next(ctx, r.AtOnce, func(row [][]byte, long *slot.Long) error {
+		passed, err := cursor.Next(ctx, r.AtOnce, func(row [][]byte, long *tablescan.Long) error {
 			maker.Change.Ordinal++
 			maker.Change.Transaction.CommitTime = time.Now()
 			return s.row(ctx, maker, row, long, r)
@@ -183,7 +184,7 @@ func (s *Source) table(ctx context.Context, def *slot.Definition, from string, r
 }
 
 // openCursor returns the table's cursor at its first row.
-func (s *Source) openCursor(ctx context.Context, def *slot.Definition, sel slot.Selection, progress *cli.Progress) (_ *slot.Cursor, err error) {
+func (s *Source) openCursor(ctx context.Context, def *catalog.Definition, sel tablescan.Selection, progress *cli.Progress) (_ *tablescan.Cursor, err error) {
 	if progress != nil {
 		defer progress.ShowElapsed("searching " + def.String())()
 	}
@@ -191,14 +192,14 @@ func (s *Source) openCursor(ctx context.Context, def *slot.Definition, sel slot.
 		return cursor, cursor.Rewind(ctx)
 	}
 	if s.cursors == nil {
-		s.cursors = make(map[uint32]*slot.Cursor)
+		s.cursors = make(map[uint32]*tablescan.Cursor)
 	}
-	s.cursors[def.OID], err = slot.OpenCursor(ctx, s.Conn, def, sel)
+	s.cursors[def.OID], err = tablescan.OpenCursor(ctx, s.Conn, def, sel)
 	return s.cursors[def.OID], err
 }
 
 // row makes the record as the stream would: a snapshot can have another form.
-func (s *Source) row(ctx context.Context, maker *rows.Maker, row [][]byte, long *slot.Long, r *Reader) error {
+func (s *Source) row(ctx context.Context, maker *rows.Maker, row [][]byte, long *tablescan.Long, r *Reader) error {
 	c, rec := &maker.Change, &s.record
 	publish, err := maker.Record(row, long, rec)
 	if err != nil {

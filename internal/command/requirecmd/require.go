@@ -20,7 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/outbox"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Options are the command's argument and flags. Run takes Outboxes from the configuration.
@@ -33,7 +33,7 @@ type Options struct {
 
 // Run installs or removes the guard of a table, or prints the SQL for that.
 func Run(ctx context.Context, a *command.App, o Options) error {
-	table, err := slot.ParseTable(o.Table)
+	table, err := catalog.ParseTable(o.Table)
 	if err != nil {
 		return &problem.Error{Code: cli.Usage, Err: err}
 	}
@@ -82,7 +82,7 @@ func (o Options) runIn(ctx context.Context, s *command.Session) error {
 	})
 }
 
-func (o Options) generate(cfg *config.Config, outboxes []slot.Table) ([]string, error) {
+func (o Options) generate(cfg *config.Config, outboxes []catalog.Table) ([]string, error) {
 	if o.OnlyNamed {
 		named := rows.SlotTables(cfg.Postgres.Named())
 		for _, t := range named {
@@ -95,7 +95,7 @@ func (o Options) generate(cfg *config.Config, outboxes []slot.Table) ([]string, 
 	if len(outboxes) == 0 {
 		return nil, cli.UsageError("the configuration selects no outbox table", "name the outbox table with --table")
 	}
-	o.Outboxes = append(o.Outboxes, slot.TableNames(outboxes)...)
+	o.Outboxes = append(o.Outboxes, catalog.TableNames(outboxes)...)
 	statements, err := outbox.RequireEventStatements(o.RequireEventOptions)
 	if err != nil {
 		return nil, &problem.Error{Code: cli.Usage, Err: err}

@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // "walpost guard" watches retained WAL, and releases the slot where the configuration allows it.
@@ -44,7 +45,7 @@ func (r *slotRun) watch(ctx context.Context, once bool) error {
 		}
 		if once {
 			if err == nil && v.Stage >= guard.Urgent {
-				err = &slot.Error{Text: diagnosis.WALText(r.info, &v), Fix: v.Hint(r.info)}
+				err = &catalog.Error{Text: diagnosis.WALText(r.info, &v), Fix: v.Hint(r.info)}
 			}
 			if err != nil {
 				return &problem.Error{Code: cli.Findings, Err: err}

@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // What the commands on a slot share: the connections, and a count of the events that the slot has not sent.
@@ -164,7 +165,7 @@ func (r *slotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 	if err := r.RefuseForeignSlot(ctx); err != nil {
 		return err
 	}
-	publication, err := slot.FindPublication(ctx, r.SlotConn, r.Config.Postgres.Publication)
+	publication, err := catalog.FindPublication(ctx, r.SlotConn, r.Config.Postgres.Publication)
 	if err != nil {
 		return err
 	}
@@ -214,21 +215,21 @@ func (r *slotRun) count(ctx context.Context, left *checkpoint.Checkpoint) error 
 }
 
 // publicationSince says how the publication differs from the one that the last relay has left.
-func (r *slotRun) publicationSince(ctx context.Context, publication *slot.Publication, mark string) (altered, err error) {
-	if was := slot.MarkedName(mark); was != "" && was != publication.Name {
+func (r *slotRun) publicationSince(ctx context.Context, publication *catalog.Publication, mark string) (altered, err error) {
+	if was := catalog.MarkedName(mark); was != "" && was != publication.Name {
 		return fmt.Errorf("the last relay had publication %q, and not %q", was, publication.Name), nil
 	}
 	selected, err := r.Outbox.Select(ctx, r.Conn)
 	if err != nil {
 		return nil, err
 	}
-	now, err := slot.CheckPublication(ctx, r.SlotConn, publication.Name, selected.Tables)
+	now, err := catalog.CheckPublication(ctx, r.SlotConn, publication.Name, selected.Tables)
 	switch {
 	case err == nil:
 		return now.ChangedSince(mark), nil
-	case errors.Is(err, slot.ErrPublication) && r.Connector == nil: // a connector's may have a row filter
+	case errors.Is(err, catalog.ErrPublication) && r.Connector == nil: // a connector's may have a row filter
 		return err, nil
-	case errors.Is(err, slot.ErrPublication), errors.Is(err, slot.ErrTable): // the WAL still has events of a table that was dropped
+	case errors.Is(err, catalog.ErrPublication), errors.Is(err, catalog.ErrTable): // the WAL still has events of a table that was dropped
 		return nil, nil
 	}
 	return nil, err

@@ -18,12 +18,13 @@ import (
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // "walpost slot advance" and "walpost slot drop".
 
 // outbox says whether the rows of a relation are events, and names its table.
-func (r *slotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, left *checkpoint.Checkpoint) (name string, is bool, err error) {
+func (r *slotRun) outbox(ctx context.Context, oid uint32, tables []catalog.Table, left *checkpoint.Checkpoint) (name string, is bool, err error) {
 	if oid == 0 {
 		return "logical messages", true, nil
 	}
@@ -32,7 +33,7 @@ func (r *slotRun) outbox(ctx context.Context, oid uint32, tables []slot.Table, l
 			return was.Name, true, nil
 		}
 	}
-	root, _, there, err := slot.Root(ctx, r.SlotConn, r.Config.Postgres.Publication, oid)
+	root, _, there, err := catalog.Root(ctx, r.SlotConn, r.Config.Postgres.Publication, oid)
 	if err != nil {
 		return "", false, err
 	}

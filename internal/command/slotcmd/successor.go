@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/source/readers"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // successor is the slot or cursor that publishes this one's events in its place.
@@ -43,7 +44,7 @@ func (s *successor) hint() *problem.Remedy {
 }
 
 // findSuccessor sets r.next, if there is a successor.
-func (r *slotRun) findSuccessor(ctx context.Context, tables []slot.Table) error {
+func (r *slotRun) findSuccessor(ctx context.Context, tables []catalog.Table) error {
 	g, err := r.Readers(ctx, tables)
 	if peer := g.Successor(); peer != nil {
 		from, known := peer.Covers(&g.Own)
@@ -109,7 +110,7 @@ func (r *slotRun) newTransactionID(ctx context.Context) (id string, err error) {
 }
 
 // publishedBySuccessor counts, by table, the slot's pending events that its successor has published.
-func (r *slotRun) publishedBySuccessor(ctx context.Context, tables []slot.Table, pending []slot.Changes) (map[uint32]int64, error) {
+func (r *slotRun) publishedBySuccessor(ctx context.Context, tables []catalog.Table, pending []slot.Changes) (map[uint32]int64, error) {
 	if err := r.findSuccessor(ctx, tables); err != nil || r.next == nil || !r.next.proven || len(pending) == 0 {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // statusReport is the JSON of status. Fields are added and never renamed; null
@@ -128,7 +129,7 @@ func printStatus(a *command.App, cfg *config.Config, f *diagnosis.Facts, found *
 		At: f.At, Source: "postgres", reportHealth: newReportHealth(a, f, found), Relay: f.Relay, Older: f.Older, Deleting: f.Deleting,
 		Snapshot: f.Snapshot, SnapshotDone: f.SnapshotDone,
 		Slot: reportSlot{Slot: admin.SlotFrom(i)}, Maintenance: admin.MaintenanceFrom(f.Maintenance), WAL: command.NewGuardReport(&f.WAL),
-		Publication: reportPublication{Name: cfg.Postgres.Publication, OK: f.PublicationErr == nil && !f.Unknown(diagnosis.OfPublication), Tables: slot.TableNames(f.Tables)},
+		Publication: reportPublication{Name: cfg.Postgres.Publication, OK: f.PublicationErr == nil && !f.Unknown(diagnosis.OfPublication), Tables: catalog.TableNames(f.Tables)},
 		Server:      reportServer{Version: i.ServerVersion, InRecovery: i.InRecovery, CurrentLSN: i.CurrentLSN.String(), SystemID: words.NilIfEmpty(i.SystemID)},
 		Gaps:        admin.GapsFrom(f.Gaps), KafkaOnly: f.KafkaOnly.Events, Standbys: []reportStandby{}, Quarantine: newReportQuarantine(f),
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/startup"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // printStatusText prints the four answers of an incident, and then the details.
@@ -127,7 +128,7 @@ func standbyRow(t *cli.Table, s *slot.OnStandby) {
 }
 
 func publicationRow(t *cli.Table, cfg *config.Config, f *diagnosis.Facts) {
-	state := "publishes " + words.FirstNames(slot.TableNames(f.Tables))
+	state := "publishes " + words.FirstNames(catalog.TableNames(f.Tables))
 	switch {
 	case f.Unknown(diagnosis.OfPublication) && f.Published == nil && f.PublicationErr == nil:
 		state = "state unknown"

@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/takeover"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // planReport is the JSON of takeover --plan. Fields are added and never renamed;
@@ -70,8 +70,8 @@ func newPlanReport(file string, p *takeover.Plan) planReport {
 	r := planReport{
 		File: file, Result: "possible", Findings: []planFinding{}, Steps: append([]takeover.Step{}, p.Steps...),
 		Slot:        planSlot{Slot: admin.SlotFrom(p.Slot)},
-		Publication: planPublication{Name: p.Publication.Name, Others: slot.TableNames(p.Publication.Others), Statements: []string{}},
-		Tables:      slot.TableNames(p.Tables),
+		Publication: planPublication{Name: p.Publication.Name, Others: catalog.TableNames(p.Publication.Others), Statements: []string{}},
+		Tables:      catalog.TableNames(p.Tables),
 		Stored: planStored{
 			Place: words.NilIfEmpty(p.Stored.Place), Connector: p.Stored.Connector, State: string(p.Stored.State), Text: p.Stored.Text,
 			FlushedLSN: admin.Position(p.Stored.Flushed), DeliveredLSN: admin.Position(p.Stored.Delivered),
@@ -134,7 +134,7 @@ func writePlanState(t *cli.Table, p *takeover.Plan) {
 		t.Row("position", confirmed+", of "+i.CurrentLSN.String())
 		t.Row("backlog", words.Size(i.LagBytes)+" of WAL across all tables; "+firstUnconfirmed(p))
 	}
-	t.Row("tables", strings.Join(slot.TableNames(p.Tables), ", "))
+	t.Row("tables", strings.Join(catalog.TableNames(p.Tables), ", "))
 	t.Row("publication", publicationText(&p.Publication))
 	t.Row("stored offset", string(p.Stored.State)+", "+cmp.Or(p.Stored.Place, "not checked"))
 	t.Row("", p.Stored.Text)

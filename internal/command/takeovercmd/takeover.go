@@ -23,6 +23,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Application is the application name of a takeover's connections.
@@ -106,7 +107,7 @@ func awaitOriginal(ctx context.Context, plan *takeover.Plan, release takeover.Re
 	release.Terminate = false
 	release.Settle = 0
 	err := release.Await(ctx)
-	if errors.Is(err, slot.ErrNotFound) || errors.Is(err, slot.ErrUnfit) { // it was dropped, or has another plugin
+	if errors.Is(err, slot.ErrNotFound) || errors.Is(err, catalog.ErrUnfit) { // it was dropped, or has another plugin
 		return nil
 	}
 	return err

@@ -20,7 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/wire"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // olderSQL looks for a transaction that may still commit rows with an earlier time. Without pg_read_all_stats, a role sees
@@ -147,7 +147,9 @@ func compareInSession(ctx context.Context, s *command.Session, f *Options, opt v
 		return nil, s.RequireReadableStore(err)
 	}
 	opt.PublishedBefore, opt.Behind, opt.Confirmed = published.Before, published.Behind, published.Recheck
-	opt.SnapshotCondition = func(ctx context.Context, def *slot.Definition) (string, error) { return snapshotCondition(ctx, s, def) }
+	opt.SnapshotCondition = func(ctx context.Context, def *catalog.Definition) (string, error) {
+		return snapshotCondition(ctx, s, def)
+	}
 	r := &Result{Source: s.Source}
 	if r.Report, err = Compare(ctx, s, opt); err != nil {
 		return nil, err
@@ -170,9 +172,9 @@ func compareInSession(ctx context.Context, s *command.Session, f *Options, opt v
 
 // snapshotCondition returns a table's snapshot_condition. An invalid one is only a warning, because its columns may
 // have been dropped since the snapshot.
-func snapshotCondition(ctx context.Context, s *command.Session, def *slot.Definition) (string, error) {
+func snapshotCondition(ctx context.Context, s *command.Session, def *catalog.Definition) (string, error) {
 	condition, err := mapping.SnapshotCondition(ctx, s.Conn, s.Config, def)
-	if _, invalid := errors.AsType[*slot.Error](err); invalid {
+	if _, invalid := errors.AsType[*catalog.Error](err); invalid {
 		s.Warn(err.Error()+", so the rows that it excluded count as missing", problem.Do("before you replay, verify again with --from and a time after %q", walpost.Init))
 		return "", nil
 	}

@@ -34,5 +34,5 @@
 // A Debezium of version 3.6.1 does not start on a database that has a domain over
 // an enum. Here a column of one is that enum.
 //
-// The package reads nothing from a database: package catalog does.
+// The package reads nothing from a database: package columninfo does.
 package column

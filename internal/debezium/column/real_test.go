@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/column"
+	"github.com/walpost/walpost/internal/debezium/columninfo"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -103,7 +103,7 @@ func realServer(t *testing.T, major int, set string, declare func(recordedColumn
 		exec(t, conn, "insert into outboxevent ("+strings.Join(names, ", ")+") values ("+strings.Join(row, ", ")+")")
 	}
 
-	oid, infos, err := catalog.ByName(ctx, conn, "public", "outboxevent")
+	oid, infos, err := columninfo.ByName(ctx, conn, "public", "outboxevent")
 	must.OK(t, err)
 	relation, texts := streamed(t, conn)
 	if relation.OID != oid || len(texts) != len(rows) || len(infos) != len(inputs) {

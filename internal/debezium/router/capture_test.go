@@ -16,8 +16,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/debezium/catalog"
 	"github.com/walpost/walpost/internal/debezium/column"
+	"github.com/walpost/walpost/internal/debezium/columninfo"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -129,7 +129,7 @@ func captureCorpus(t *testing.T, pg *testkit.PG, dir string) *corpus {
 			t.Fatal(statement, err)
 		}
 	}
-	oid, columns, err := catalog.ByName(ctx, conn, "public", c.Table)
+	oid, columns, err := columninfo.ByName(ctx, conn, "public", c.Table)
 	if err != nil || oid == 0 {
 		t.Fatal(c.Name, err)
 	}

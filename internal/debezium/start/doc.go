@@ -6,5 +6,5 @@
 // running relay (see Selector); it never removes anything. It refuses a table that
 // is no outbox if its rows would reach the router: they would stop it.
 //
-// It does not read rows: slot.Snapshot does that, before the stream.
+// It does not read rows: tablescan.Snapshot does that, before the stream.
 package start

@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestWritesKeepWorking: neither creating nor extending a publication makes an update or a delete fail, and updates
@@ -77,13 +77,13 @@ func TestWritesKeepWorking(t *testing.T) {
 
 				testkit.ExecOn(t, conn, `drop publication p; create publication p with (publish = 'insert, delete')`)
 				if c.why != "" {
-					_, err = slot.CheckPublication(t.Context(), conn, "p", []slot.Table{{Schema: "public", Name: "out"}})
+					_, err = catalog.CheckPublication(t.Context(), conn, "p", []catalog.Table{{Schema: "public", Name: "out"}})
 					if hint := problem.Hint(err); !strings.Contains(hint, c.why) {
 						t.Errorf("%s: the hint to add the table does not warn: %s", c.name, hint)
 					}
 				}
 				_, err = Run(t.Context(), conn, opt)
-				if c.why == "" && err != nil || c.why != "" && (!errors.Is(err, slot.ErrPublication) || !strings.Contains(err.Error(), c.why)) {
+				if c.why == "" && err != nil || c.why != "" && (!errors.Is(err, catalog.ErrPublication) || !strings.Contains(err.Error(), c.why)) {
 					t.Errorf("%s: extending a publication: %v, want %q", c.name, err, c.why)
 				}
 				if _, err := conn.Exec(t.Context(), writes); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Step is a statement that makes or completes the publication, and why.
@@ -36,7 +36,7 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 	}
 	p := current.found
 	if p == nil {
-		if _, err := slot.FindTables(ctx, conn, found.Outbox); err != nil { // it refuses what must not be read
+		if _, err := catalog.FindTables(ctx, conn, found.Outbox); err != nil { // it refuses what must not be read
 			return nil, err
 		}
 		return create(ctx, conn, spec, found, captured)
@@ -48,8 +48,8 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 	if len(lacking) == 0 {
 		return nil, err
 	}
-	outbox := slices.DeleteFunc(slices.Clone(lacking), func(t slot.Table) bool { return !slices.Contains(found.Outbox, t) })
-	if _, err := slot.FindTables(ctx, conn, outbox); err != nil {
+	outbox := slices.DeleteFunc(slices.Clone(lacking), func(t catalog.Table) bool { return !slices.Contains(found.Outbox, t) })
+	if _, err := catalog.FindTables(ctx, conn, outbox); err != nil {
 		return nil, err
 	}
 	list := tables.Quoted(lacking)
@@ -61,19 +61,19 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 }
 
 // allTablesComment marks a publication that walpost created where Debezium would have created one of all tables. It
-// is a stored format. A slot.FirstStart may follow it.
+// is a stored format. A catalog.FirstStart may follow it.
 const allTablesComment = "walpost adds the tables that its connectors select"
 
 // publicationFacts are what the catalog shows of a connector's publication.
 type publicationFacts struct {
-	found    *slot.Publication // nil: there is none
-	narrowed bool              // it has allTablesComment
+	found    *catalog.Publication // nil: there is none
+	narrowed bool                 // it has allTablesComment
 }
 
 const narrowedSQL = `select split_part(obj_description(oid, 'pg_publication'), e'\n', 1) is not distinct from $2 from pg_publication where pubname = $1`
 
 func (f *publicationFacts) addQueries(b *pg.Batch, name string) {
-	slot.AddPublicationQuery(b, name, &f.found)
+	catalog.AddPublicationQuery(b, name, &f.found)
 	b.Add(narrowedSQL, []any{name, allTablesComment}, []any{&f.narrowed}, nil)
 }
 
@@ -103,7 +103,7 @@ func IsNarrowed(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec)
 	return current.mayExtend(spec), err
 }
 
-func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, found Selected, captured []slot.Table) (*Step, error) {
+func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, found Selected, captured []catalog.Table) (*Step, error) {
 	name := spec.PublicationName
 	deletes := len(found.Others) > 0 || spec.Router.TransactionTopic != ""
 	operations, limit, err := operations(ctx, conn, spec, captured, deletes)
@@ -113,14 +113,14 @@ func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, fou
 	step := Step{Text: "publication " + name + " is created", Statement: statement(spec, "table "+tables.Quoted(captured), operations)}
 	switch spec.PublicationAutocreate {
 	case "disabled":
-		return nil, &slot.Error{
-			Kind:     slot.ErrPublication,
+		return nil, &catalog.Error{
+			Kind:     catalog.ErrPublication,
 			Text:     fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is disabled", name),
 			HintText: "create it: " + step.Statement,
 		}
 	case "no_tables":
-		return nil, &slot.Error{
-			Kind:     slot.ErrPublication,
+		return nil, &catalog.Error{
+			Kind:     catalog.ErrPublication,
 			Text:     fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is no_tables: it would publish nothing", name),
 			HintText: "create it: " + step.Statement,
 		}
@@ -159,7 +159,7 @@ func widen(spec *connectorconfig.Spec, narrow Step) Step {
 
 // operations lists those that make records: inserts, updates that change a primary key, and deletes if they are wanted.
 // The list applies to all tables, so one without a usable replica identity limits it to inserts.
-func operations(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, captured []slot.Table, deletes bool) (list string, limit *pg.NoIdentity, err error) {
+func operations(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, captured []catalog.Table, deletes bool) (list string, limit *pg.NoIdentity, err error) {
 	skipped := func(op string) bool { return spec.HasSkipped && slices.Contains(splitOperations(spec), op) }
 	if skipped("u") {
 		return "insert", nil, nil

@@ -8,7 +8,7 @@ import (
 
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // lists is the part of a connector's mapping that selects tables.
@@ -21,9 +21,9 @@ func (l lists) Match(ctx context.Context, conn *pgx.Conn) (tables.Found, error) 
 	return Match(ctx, conn, l.spec)
 }
 
-func (lists) Adopt(context.Context, *pgx.Conn, []slot.Table) error { return nil }
+func (lists) Adopt(context.Context, *pgx.Conn, []catalog.Table) error { return nil }
 
-func selectorOf(spec *connectorconfig.Spec) slot.Selector {
+func selectorOf(spec *connectorconfig.Spec) catalog.Selector {
 	outbox := &tables.Outbox{Mapping: lists{spec: spec}, Traits: tables.Traits{Publication: spec.PublicationName, HasPatterns: true}}
 	return outbox.Selector(true, zap.NewNop())
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Options of Run.
@@ -23,9 +24,9 @@ type Options struct {
 	Spec *connectorconfig.Spec
 	Slot string
 	// Tables take the place of what the connector's lists select.
-	Tables []slot.Table
+	Tables []catalog.Table
 	// Select finds the published tables if some of those that the lists select cannot be added. Only Run needs it.
-	Select slot.Selector
+	Select catalog.Selector
 	// Look makes nothing that is missing.
 	Look bool
 	Log  *zap.Logger
@@ -56,8 +57,8 @@ func Plan(ctx context.Context, conn *pgx.Conn, opt Options) (*Step, error) {
 }
 
 // Run finds the outbox tables and makes the publication where it is missing. Errors
-// that are not a *slot.Error, or of the configuration, are passing faults.
-func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error) {
+// that are not a *catalog.Error, or of the configuration, are passing faults.
+func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]catalog.Table, error) {
 	found, err := checkAndSelect(ctx, conn, opt)
 	if err != nil {
 		return nil, err
@@ -71,14 +72,14 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 		return nil, err
 	}
 	for _, t := range opt.Tables { // those that the lists select exist
-		if def, err := slot.FindTable(ctx, conn, t); err != nil {
+		if def, err := catalog.FindTable(ctx, conn, t); err != nil {
 			return nil, err
 		} else if def == nil {
-			if err := slot.Moved(ctx, conn, t); err != nil {
+			if err := catalog.Moved(ctx, conn, t); err != nil {
 				return nil, err
 			}
-			return nil, &slot.Error{
-				Kind: slot.ErrTable, Text: "table " + t.String() + " does not exist",
+			return nil, &catalog.Error{
+				Kind: catalog.ErrTable, Text: "table " + t.String() + " does not exist",
 				HintText: "name the outbox table in postgres.tables, or in table.include.list; names are case sensitive",
 			}
 		}
@@ -92,7 +93,7 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 	}
 	if pg.IsNotPlain(err) { // the publication gets the other tables
 		refused, again := tables.Refusals(ctx, conn, outbox, false)
-		found.Outbox = slices.DeleteFunc(slices.Clone(outbox), func(t slot.Table) bool { return refused[t] != nil })
+		found.Outbox = slices.DeleteFunc(slices.Clone(outbox), func(t catalog.Table) bool { return refused[t] != nil })
 		if again == nil && len(found.Outbox) > 0 {
 			again = ensurePublication(ctx, conn, opt, found)
 		}
@@ -103,7 +104,7 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]slot.Table, error)
 	// A table that cannot be added does not stop the others. The relay reports it for as long as it is missing.
 	matches, again := opt.Select(ctx, conn, false)
 	if again == nil {
-		_, again = slot.CheckPublication(ctx, conn, opt.Spec.PublicationName, matches.Tables)
+		_, again = catalog.CheckPublication(ctx, conn, opt.Spec.PublicationName, matches.Tables)
 	}
 	if again != nil {
 		return nil, err
@@ -124,14 +125,14 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 	if err != nil {
 		return err
 	}
-	p, err := slot.FindPublication(ctx, conn, opt.Spec.PublicationName)
+	p, err := catalog.FindPublication(ctx, conn, opt.Spec.PublicationName)
 	if err != nil {
 		return err
 	}
 	if p == nil && info.Exists {
 		// The server looks publications up as of the WAL that it decodes.
-		return &slot.Error{
-			Kind: slot.ErrPublication,
+		return &catalog.Error{
+			Kind: catalog.ErrPublication,
 			Text: fmt.Sprintf("slot %q exists, but publication %q does not; a new publication would not apply to the slot's retained WAL",
 				opt.Slot, opt.Spec.PublicationName),
 			Fix: problem.Do("set publication.name to the slot's publication").
@@ -142,19 +143,19 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 		if _, err := conn.Exec(ctx, step.Statement); err != nil || p != nil {
 			return err
 		}
-		return slot.FirstStart{Publication: opt.Spec.PublicationName, Slot: opt.Slot}.Begin(ctx, conn)
+		return catalog.FirstStart{Publication: opt.Spec.PublicationName, Slot: opt.Slot}.Begin(ctx, conn)
 	})
 	if err != nil {
 		d := pg.Describe(err)
 		if d.SQLState == pgerrcode.DuplicateObject || d.SQLState == pgerrcode.UniqueViolation {
 			// Another instance did it at this moment: look again.
-			return &slot.Error{Kind: slot.ErrInUse, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, SQLState: d.SQLState, Err: err}
+			return &catalog.Error{Kind: catalog.ErrInUse, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, SQLState: d.SQLState, Err: err}
 		}
-		kind := slot.ErrServer
+		kind := catalog.ErrServer
 		if d.SQLState == pgerrcode.InsufficientPrivilege {
-			kind = slot.ErrDenied
+			kind = catalog.ErrDenied
 		}
-		return &slot.Error{
+		return &catalog.Error{
 			Kind: kind, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, SQLState: d.SQLState, Err: err,
 			HintText: "run this as the owner of the tables, with the CREATE privilege on the database: " + step.Statement,
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const columns = ` (id uuid primary key, aggregatetype text, aggregateid text, type text, payload json)`
@@ -127,7 +128,7 @@ func TestPublication(t *testing.T) {
 			for range 2 { // the second time it is there
 				tables, err := run(t, dsn, s)
 				if test.fault != "" {
-					e, ok := errors.AsType[*slot.Error](err)
+					e, ok := errors.AsType[*catalog.Error](err)
 					if !ok || !strings.Contains(e.Error(), test.fault) || !strings.Contains(e.Hint(), test.hint) {
 						t.Fatalf("got %v, want %q and %q", err, test.fault, test.hint)
 					}
@@ -158,7 +159,7 @@ func TestPublicationOfAnOwner(t *testing.T) {
 	for _, name := range []string{role, role, role + "_other"} { // only the slot whose start has created the publication is noted
 		_, err := Run(t.Context(), conn, Options{Spec: s, Select: selectorOf(s), Slot: name, Log: zap.NewNop()})
 		must.OK(t, err)
-		pending, err := slot.FirstStart{Publication: "p", Slot: name}.IsPending(t.Context(), conn)
+		pending, err := catalog.FirstStart{Publication: "p", Slot: name}.IsPending(t.Context(), conn)
 		if err != nil || pending != (name == role) {
 			t.Errorf("the first start of %s is pending: %t, %v", name, pending, err)
 		}
@@ -166,7 +167,7 @@ func TestPublicationOfAnOwner(t *testing.T) {
 	if narrowed, err := IsNarrowed(t.Context(), conn, s); err != nil || !narrowed {
 		t.Errorf("narrowed during the first start: %t, %v", narrowed, err)
 	}
-	must.OK(t, slot.FirstStart{Publication: "p", Slot: role}.End(t.Context(), conn))
+	must.OK(t, catalog.FirstStart{Publication: "p", Slot: role}.End(t.Context(), conn))
 	narrowed, err := IsNarrowed(t.Context(), conn, s)
 	must.OK(t, err)
 	if got := inCatalog(t, dsn); got != "out +insert +update" || !narrowed {
@@ -291,10 +292,10 @@ func TestTables(t *testing.T) {
 func TestSnapshotOfSomeTables(t *testing.T) {
 	t.Parallel()
 	s := spec(func(s *connectorconfig.Spec) { s.SnapshotInclude = []string{`PUBLIC\.out.*`} })
-	if err := snapshotHasAll(s, []slot.Table{{Schema: "public", Name: "out"}}); err != nil {
+	if err := snapshotHasAll(s, []catalog.Table{{Schema: "public", Name: "out"}}); err != nil {
 		t.Error(err)
 	}
-	err := snapshotHasAll(s, []slot.Table{{Schema: "public", Name: "out"}, {Schema: "public", Name: "events"}})
+	err := snapshotHasAll(s, []catalog.Table{{Schema: "public", Name: "out"}, {Schema: "public", Name: "events"}})
 	if err == nil || !strings.Contains(err.Error(), "excludes public.events") {
 		t.Errorf("got %v", err)
 	}
@@ -360,8 +361,8 @@ func TestNoRight(t *testing.T) {
 	must.OK(t, err)
 	defer func() { _ = conn.Close(context.Background()) }()
 	_, err = Run(t.Context(), conn, Options{Spec: spec(nil), Select: selectorOf(spec(nil)), Slot: "none", Log: zap.NewNop()})
-	e, ok := errors.AsType[*slot.Error](err)
-	if !ok || e.Kind != slot.ErrDenied || !strings.HasSuffix(e.Hint(), `on the database: create publication "p" for table "public"."out" with (publish = 'insert, update')`) {
+	e, ok := errors.AsType[*catalog.Error](err)
+	if !ok || e.Kind != catalog.ErrDenied || !strings.HasSuffix(e.Hint(), `on the database: create publication "p" for table "public"."out" with (publish = 'insert, update')`) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -375,7 +376,7 @@ func TestListsSkipDrills(t *testing.T) {
 	selection, err := Compile(&connectorconfig.Spec{TableInclude: []string{`.*\.outbox_events`}})
 	must.OK(t, err)
 	for schema, want := range map[string]bool{"acme": true, "walpost_drill_0123456789ab": false} {
-		got := selection.Captured(slot.Table{Schema: schema, Name: "outbox_events"})
+		got := selection.Captured(catalog.Table{Schema: schema, Name: "outbox_events"})
 		if got != want {
 			t.Errorf("%s: captured %t, want %t", schema, got, want)
 		}

@@ -17,12 +17,12 @@ import (
 	"github.com/walpost/walpost/internal/debezium/transform"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // candidate is a table that could be captured.
 type candidate struct {
-	slot.Table
+	catalog.Table
 	oid       uint32
 	partition bool
 	entered   bool // the publication has an entry for the table itself
@@ -48,13 +48,13 @@ const columnsSQL = `select ` + columnNames + ` from unnest($1::oid[]) with ordin
 // catalogFacts are the tables and the publication from which Select chooses.
 type catalogFacts struct {
 	publicationFacts
-	published  map[slot.Table]bool
+	published  map[catalog.Table]bool
 	candidates []candidate
 }
 
 // readCatalog takes one round trip, because a start and every periodic check of a relay wait for it. The queries of b go first.
 func readCatalog(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, b *pg.Batch) (*catalogFacts, error) {
-	f := &catalogFacts{published: make(map[slot.Table]bool)}
+	f := &catalogFacts{published: make(map[catalog.Table]bool)}
 	var c candidate
 	f.addQueries(b, spec.PublicationName)
 	if spec.PublicationAutocreate != "filtered" {
@@ -146,7 +146,7 @@ func matches(list []*javaregex.Regexp, name string) bool {
 const ownSchema = "walpost"
 
 // Captured says that Debezium would publish changes of the table, which is none of walpost's.
-func (s *Selection) Captured(t slot.Table) bool {
+func (s *Selection) Captured(t catalog.Table) bool {
 	name := t.Schema + "." + t.Name
 	switch {
 	case t.Schema == ownSchema, pg.IsDrillSchema(t.Schema):
@@ -162,7 +162,7 @@ func (s *Selection) Captured(t slot.Table) bool {
 }
 
 // Fate says what the transforms in front of the router make of the table's changes.
-func (s *Selection) Fate(t slot.Table) router.Fate {
+func (s *Selection) Fate(t catalog.Table) router.Fate {
 	fate, _ := s.front.Look(t.Schema, t.Name, nil)
 	return fate
 }
@@ -171,11 +171,11 @@ func (s *Selection) Fate(t slot.Table) router.Fate {
 type Selected struct {
 	// Outbox are those of the router; where its predicate leaves out all of them, they are
 	// in both lists.
-	Outbox []slot.Table
+	Outbox []catalog.Table
 	// Beside are those whose changes go out as they are, or are counted.
-	Others []slot.Table
+	Others []catalog.Table
 	// Outside are outbox tables that an include list selects, and that a publication lacks which walpost leaves alone.
-	Outside []slot.Table
+	Outside []catalog.Table
 
 	damaged   []candidate // outbox tables that lack a column; see isDamagedOutbox
 	extend    bool        // see mayExtend
@@ -193,15 +193,15 @@ func Match(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (tab
 	s, err := Select(ctx, conn, spec)
 	found := tables.Found{Outbox: slices.Concat(s.Outbox, s.Outside), Others: s.Others, Extend: s.extend, AddsAtStart: s.extend, Problem: s.unfit}
 	found.Flowing = err == nil && s.published && len(s.damaged) == 0
-	found.Unfit = make(map[slot.Table]error)
+	found.Unfit = make(map[catalog.Table]error)
 	for _, c := range s.damaged {
 		found.Outbox = append(found.Outbox, c.Table)
-		found.Unfit[c.Table] = &slot.Error{
-			Kind: slot.ErrTable, Text: "the connector selects " + c.String() + ", which is not published because it has no column " + missing(c, spec),
+		found.Unfit[c.Table] = &catalog.Error{
+			Kind: catalog.ErrTable, Text: "the connector selects " + c.String() + ", which is not published because it has no column " + missing(c, spec),
 			HintText: "add the columns, or remove the table from table.include.list",
 		}
 	}
-	if errors.Is(err, slot.ErrTable) {
+	if errors.Is(err, catalog.ErrTable) {
 		found.Invalid, err = err, nil
 	}
 	return found, err
@@ -226,26 +226,26 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 	listed := len(s.tableInclude) > 0 || len(s.schemaInclude) > 0
 	publication, extend := facts.found, facts.mayExtend(spec)
 	limits := publication != nil && !publication.AllTables && spec.PublicationAutocreate != "filtered"
-	outside := func(t slot.Table) bool { return limits && !facts.published[t] }
+	outside := func(t catalog.Table) bool { return limits && !facts.published[t] }
 	all := slices.DeleteFunc(facts.candidates, func(c candidate) bool { return !extend && !listed && outside(c.Table) || !s.Captured(c.Table) })
 	if err := completeColumns(ctx, conn, all); err != nil {
 		return found, err
 	}
 	found.extend = extend
 	found.published = publication != nil && (publication.AllTables || !slices.ContainsFunc(all, func(c candidate) bool { return !c.entered }))
-	var excepted []slot.Unpublished // matters only for a table that is no outbox
+	var excepted []catalog.Unpublished // matters only for a table that is no outbox
 	if slices.ContainsFunc(all, func(c candidate) bool { return missing(c, spec) != "" }) {
-		if excepted, err = slot.Excepted(ctx, conn, spec.PublicationName); err != nil {
+		if excepted, err = catalog.Excepted(ctx, conn, spec.PublicationName); err != nil {
 			return found, err
 		}
 	}
 	var others, misses []string
 	var unfit []candidate
-	var left []slot.Table // outbox tables that the router's predicate leaves out
+	var left []catalog.Table // outbox tables that the router's predicate leaves out
 	for _, c := range all {
 		switch {
 		case outside(c.Table) && !extend && s.Fate(c.Table) != router.Routed:
-		case missing(c, spec) != "" && slices.ContainsFunc(excepted, func(t slot.Unpublished) bool { return t.Table == c.Table }):
+		case missing(c, spec) != "" && slices.ContainsFunc(excepted, func(t catalog.Unpublished) bool { return t.Table == c.Table }):
 			// Debezium sees none of its changes. An excluded outbox stays selected, so that the publication is refused.
 		case c.partition && len(s.tableInclude) == 0:
 			// Its rows come under its own name or its root's; the root is in the list.
@@ -255,7 +255,7 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 			}
 		case s.Fate(c.Table) == router.Dropped:
 		case s.Fate(c.Table) == router.Spoiled:
-			return found, &slot.Error{Kind: slot.ErrTable, Text: "a transform changes rows of " + c.String() + ": " + transform.Spoils, HintText: transform.Unspoil}
+			return found, &catalog.Error{Kind: catalog.ErrTable, Text: "a transform changes rows of " + c.String() + ": " + transform.Spoils, HintText: transform.Unspoil}
 		default:
 			c.columns = s.fieldNames(c, spec)
 			lacks := missing(c, spec)
@@ -279,8 +279,8 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 			others = append(others, c.String())
 			misses = append(misses, c.String()+" has no column "+lacks+hiding(s))
 		case (extend || widened) && len(s.tableInclude) > 0: // none of its rows reach the router
-			found.unfit = &slot.Error{
-				Kind: slot.ErrTable, Text: "table.include.list selects " + c.String() + ", which is not published because it has no column " + lacks + hiding(s),
+			found.unfit = &catalog.Error{
+				Kind: catalog.ErrTable, Text: "table.include.list selects " + c.String() + ", which is not published because it has no column " + lacks + hiding(s),
 				HintText: "add the columns, or remove the table from table.include.list",
 			}
 		}
@@ -292,8 +292,8 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 		if len(found.Outbox) == 0 && len(misses) == 1 {
 			text = "the connector's outbox table " + misses[0]
 		}
-		return found, &slot.Error{
-			Kind: slot.ErrTable, Text: text,
+		return found, &catalog.Error{
+			Kind: catalog.ErrTable, Text: text,
 			HintText: "remove them from table.include.list, or give the router a predicate to publish them unrouted; Debezium stops at the first insert into them unless errors.tolerance is all",
 		}
 	case len(found.Outbox) == 0 && len(found.Outside) > 0: // the check of the publication names the statement
@@ -301,12 +301,12 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 	case len(found.Outbox) == 0 && len(left) > 0:
 		found.Outbox = left
 	case len(found.Outbox) == 0 && len(found.Others) > 0:
-		return found, &slot.Error{
-			Kind: slot.ErrTable, Text: "the router's predicate excludes every table that the connector captures: " + shorten(slot.TableNames(found.Others)),
+		return found, &catalog.Error{
+			Kind: catalog.ErrTable, Text: "the router's predicate excludes every table that the connector captures: " + shorten(catalog.TableNames(found.Others)),
 			HintText: "correct its pattern: " + wayToMatch(spec, found.Others[0]),
 		}
 	case len(found.Outbox) == 0:
-		return found, &slot.Error{
+		return found, &catalog.Error{
 			Kind: tables.ErrNoTable, Text: "the connector's include and exclude lists select no table",
 			HintText: `check table.include.list, whose regular expressions must match schema.table; "\dt *.*" in psql lists the tables`,
 		}
@@ -326,7 +326,7 @@ func (s *Selection) fieldNames(c candidate, spec *connectorconfig.Spec) []string
 }
 
 // IsDamagedOutbox is isDamagedOutbox for a table that the router cannot use, given the names of its columns.
-func (s *Selection) IsDamagedOutbox(table slot.Table, columns []string, spec *connectorconfig.Spec, working []slot.Table) bool {
+func (s *Selection) IsDamagedOutbox(table catalog.Table, columns []string, spec *connectorconfig.Spec, working []catalog.Table) bool {
 	c := candidate{Table: table, columns: columns}
 	c.columns = s.fieldNames(c, spec)
 	return isDamagedOutbox(c, missing(c, spec), working)
@@ -334,26 +334,26 @@ func (s *Selection) IsDamagedOutbox(table slot.Table, columns []string, spec *co
 
 // isDamagedOutbox distinguishes an outbox that lacks columns from a business table that the lists capture by mistake.
 // The former has the name of a working outbox in another schema, or lacks a single column.
-func isDamagedOutbox(c candidate, lacks string, working []slot.Table) bool {
-	return slices.ContainsFunc(working, func(t slot.Table) bool { return t.Name == c.Name || !strings.Contains(lacks, ", ") })
+func isDamagedOutbox(c candidate, lacks string, working []catalog.Table) bool {
+	return slices.ContainsFunc(working, func(t catalog.Table) bool { return t.Name == c.Name || !strings.Contains(lacks, ", ") })
 }
 
 // wayToMatch says what the predicate of the router compares.
-func wayToMatch(spec *connectorconfig.Spec, t slot.Table) string {
+func wayToMatch(spec *connectorconfig.Spec, t catalog.Table) string {
 	return "it has to match " + spec.Router.TableTopic(t.Schema, t.Name) + " in full"
 }
 
 // snapshotHasAll refuses a list of tables for the snapshot that leaves out an outbox table. walpost reads all of
 // them.
-func snapshotHasAll(spec *connectorconfig.Spec, outbox []slot.Table) error {
+func snapshotHasAll(spec *connectorconfig.Spec, outbox []catalog.Table) error {
 	s, err := Compile(spec)
 	if err != nil || len(s.snapshot) == 0 {
 		return err
 	}
 	for _, t := range outbox {
 		if !s.inSnapshot(t) {
-			return &slot.Error{
-				Kind: slot.ErrTable, Text: "snapshot.include.collection.list excludes " + t.String() + ", but walpost's snapshot includes all outbox tables",
+			return &catalog.Error{
+				Kind: catalog.ErrTable, Text: "snapshot.include.collection.list excludes " + t.String() + ", but walpost's snapshot includes all outbox tables",
 				HintText: connectorconfig.HintOfSnapshotTables,
 			}
 		}
@@ -363,7 +363,7 @@ func snapshotHasAll(spec *connectorconfig.Spec, outbox []slot.Table) error {
 
 // Serves says that a table is the connector's own: heartbeats are written to it, or
 // signals. Debezium's router drops its updates, and fails at an insert.
-func Serves(t slot.Table, spec *connectorconfig.Spec) bool {
+func Serves(t catalog.Table, spec *connectorconfig.Spec) bool {
 	word := regexp.MustCompile(`(?i)(^|[^\w$])` + regexp.QuoteMeta(t.Name) + `($|[^\w$])`)
 	return word.MatchString(spec.HeartbeatQuery) || slices.ContainsFunc(spec.SignalTables, word.MatchString)
 }

@@ -20,12 +20,13 @@ import (
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Options of Look.
 type Options struct {
 	// OtherReaders returns init's warning about the readers of other slots, or nil. It is optional.
-	OtherReaders func(ctx context.Context, conn *pgx.Conn, slot string) (*slot.Error, error)
+	OtherReaders func(ctx context.Context, conn *pgx.Conn, slot string) (*catalog.Error, error)
 
 	Config      *pgx.ConnConfig
 	Application string
@@ -141,8 +142,8 @@ func (p *Plan) find(level Level, text string, hint *problem.Remedy) {
 // decide turns a definite answer of the slot's package into a decision; other
 // errors come back.
 func (p *Plan) decide(err error) error {
-	e, ok := errors.AsType[*slot.Error](err)
-	if !ok || e.Kind == slot.ErrServer || e.Kind == slot.ErrDenied {
+	e, ok := errors.AsType[*catalog.Error](err)
+	if !ok || e.Kind == catalog.ErrServer || e.Kind == catalog.ErrDenied {
 		return err
 	}
 	p.find(LevelDecision, e.Error(), e.Remedy())
@@ -167,7 +168,7 @@ func (p *Plan) lookAtSlot(database string, spec *connectorconfig.Spec) bool {
 	}
 	if err := slot.CheckSlot(p.Slot, database); err != nil {
 		var hint *problem.Remedy
-		if e, ok := errors.AsType[*slot.Error](err); ok {
+		if e, ok := errors.AsType[*catalog.Error](err); ok {
 			if hint = e.Remedy(); e.Kind == slot.ErrLost {
 				hint = problem.Do("record that position and drop the slot (select pg_drop_replication_slot(%s)); then %s", pg.QuoteLiteral(p.Slot.Name), anew)
 			}
@@ -185,7 +186,7 @@ func (p *Plan) lookAtSlot(database string, spec *connectorconfig.Spec) bool {
 func (p *Plan) lookAtPublication(ctx context.Context, conn *pgx.Conn, opt *Options) error {
 	p.Publication.Name = opt.Publication
 	var err error
-	if p.Publication.Exists, err = slot.FindPublication(ctx, conn, opt.Publication); err != nil {
+	if p.Publication.Exists, err = catalog.FindPublication(ctx, conn, opt.Publication); err != nil {
 		return err
 	}
 	if p.foreign() {
@@ -211,18 +212,18 @@ func (p *Plan) lookAtPublication(ctx context.Context, conn *pgx.Conn, opt *Optio
 	if s := p.Publication.Step; s != nil {
 		p.find(LevelFinding, s.Text, problem.Do("walpost does this at startup; publish earlier rows from the table if they are not in Kafka yet"))
 	}
-	var there []slot.Table
+	var there []catalog.Table
 	for _, t := range p.Tables {
 		if s := p.Publication.Step; s == nil || !strings.Contains(s.Statement, pg.QuoteQualified(t.Schema, t.Name)) {
 			there = append(there, t)
 		}
 	}
-	published, err := slot.CheckPublication(ctx, conn, opt.Publication, there)
+	published, err := catalog.CheckPublication(ctx, conn, opt.Publication, there)
 	if err != nil {
 		return p.decide(err)
 	}
 	if !published.AllTables {
-		p.Publication.Others, err = slot.OtherTables(ctx, conn, published)
+		p.Publication.Others, err = catalog.OtherTables(ctx, conn, published)
 	}
 	return err
 }
@@ -301,7 +302,7 @@ func (p *Plan) lookAtBacklog(ctx context.Context, conn *pgx.Conn, opt *Options) 
 		p.FirstUnconfirmed = first
 	case pg.SQLState(err) == pgerrcode.QueryCanceled:
 		p.Unknown = "reading the slot timed out"
-	case errors.Is(err, slot.ErrInUse):
+	case errors.Is(err, catalog.ErrInUse):
 		p.Unknown = "the slot is in use"
 	default:
 		p.Unknown = err.Error()

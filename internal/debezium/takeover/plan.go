@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/start"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Level says how much a Finding weighs.
@@ -31,7 +32,7 @@ type Finding struct {
 // Plan is what Look finds.
 type Plan struct {
 	Slot        *slot.Info
-	Tables      []slot.Table
+	Tables      []catalog.Table
 	Publication Publication
 	// FirstUnconfirmed is when the first transaction was committed that the slot
 	// will send; zero when there is none yet, or when it is not known.
@@ -54,9 +55,9 @@ type Plan struct {
 // Publication is what there is against what is needed.
 type Publication struct {
 	Name   string
-	Exists *slot.Publication // nil: it does not
-	Step   *start.Step       // what walpost does to complete it; nil: nothing
-	Others []slot.Table      // up to ten tables in it that are no outbox
+	Exists *catalog.Publication // nil: it does not
+	Step   *start.Step          // what walpost does to complete it; nil: nothing
+	Others []catalog.Table      // up to ten tables in it that are no outbox
 }
 
 // Step is one thing that is done, in the order of the list.

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // DefaultSettle is the usual Release.Settle.
@@ -193,8 +194,8 @@ select pg_terminate_backend(active_pid) from pg_replication_slots where slot_nam
 		return nil // it has gone
 	case pg.SQLState(err) == pgerrcode.InsufficientPrivilege:
 		d := pg.Describe(err)
-		return &slot.Error{
-			Kind: slot.ErrDenied, SQLState: d.SQLState, Err: d,
+		return &catalog.Error{
+			Kind: catalog.ErrDenied, SQLState: d.SQLState, Err: d,
 			Text:     "the session using slot " + r.Slot + " cannot be terminated (" + holder + ")",
 			HintText: "stop the connector, or grant pg_signal_backend to the role (only a superuser can terminate a superuser's session)",
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -173,7 +174,7 @@ func TestTerminateNeedsARight(t *testing.T) {
 	release.Config = r.config.Copy()
 	release.Config.User, release.Config.Password = role, ""
 	err := release.Await(t.Context())
-	if !errors.Is(err, slot.ErrDenied) || !strings.Contains(err.(interface{ Hint() string }).Hint(), "pg_signal_backend") {
+	if !errors.Is(err, catalog.ErrDenied) || !strings.Contains(err.(interface{ Hint() string }).Hint(), "pg_signal_backend") {
 		t.Errorf("got %v", err)
 	}
 	select {

@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/source/setup"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // mappingChecks are the checks that differ between walpost's own configuration and a connector's file.
@@ -53,7 +53,7 @@ func (c *connectorChecks) checkColumns(ctx context.Context) diagnosis.CheckOutco
 	}
 	c.options.Config = c.hosts.Config()
 	started, err := debezium.Start(ctx, c.options)
-	if errors.Is(err, slot.ErrPublication) {
+	if errors.Is(err, catalog.ErrPublication) {
 		c.unpublished = err
 		return diagnosis.CheckOutcome{}
 	}

@@ -11,14 +11,14 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/source/setup"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func (d *database) checkTables(ctx context.Context) {
 	f := &d.facts
 	selected, err := d.outbox.Select(ctx, d.conn)
 	d.tables, d.unselected = selected.Candidates, selected.Problem
-	defs, findErr := slot.FindTables(ctx, d.conn, d.tables)
+	defs, findErr := catalog.FindTables(ctx, d.conn, d.tables)
 	for _, t := range d.tables {
 		f.TableNames = append(f.TableNames, t.String())
 		if defs[t] == nil && findErr == nil && !d.outbox.Connector {
@@ -28,7 +28,7 @@ func (d *database) checkTables(ctx context.Context) {
 	if err == nil {
 		err = setup.CheckTables(ctx, d.conn, setup.Desired{Tables: d.tables})
 	}
-	var warnings []*slot.Error
+	var warnings []*catalog.Error
 	if err == nil {
 		warnings, err = d.source.CheckTables(ctx, d.conn, d.tables)
 	}

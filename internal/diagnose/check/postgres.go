@@ -24,6 +24,7 @@ import (
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -47,7 +48,7 @@ type database struct {
 	beforeUpgrade bool
 	upgrade       diagnosis.CheckUpgradeFacts
 
-	tables     []slot.Table
+	tables     []catalog.Table
 	unselected error // a selected table is not published
 	info       *slot.Info
 	systemID   string

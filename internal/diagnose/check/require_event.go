@@ -9,7 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // guardTriggersSQL returns the triggers of outbox.RequireEventStatements. One counts as enabled only if it is on every partition.
@@ -33,7 +33,7 @@ select nspname, relname, tgname,
 
 // guardTrigger is a trigger on a guarded table, or the one on an outbox that notes events.
 type guardTrigger struct {
-	table    slot.Table
+	table    catalog.Table
 	name     string
 	args     []string // the setting that connects both; on a guarded table, also the mode and the outboxes
 	columns  []string
@@ -48,13 +48,13 @@ func (t guardTrigger) isNote() bool { return len(t.args) < 3 }
 func (t guardTrigger) noteName() string { return strings.Replace(t.args[0], ".", "_", 1) }
 
 // namesOutbox reports whether a guard's arguments include the table, with or without its schema.
-func (t guardTrigger) namesOutbox(outbox slot.Table) bool {
+func (t guardTrigger) namesOutbox(outbox catalog.Table) bool {
 	return slices.ContainsFunc(t.args[2:], func(name string) bool {
-		qualified, err := slot.ParseTable(pg.QuoteIdent(outbox.Schema) + "." + name)
+		qualified, err := catalog.ParseTable(pg.QuoteIdent(outbox.Schema) + "." + name)
 		if err == nil { // the search path decided, so assume the guarded table's schema
 			return qualified == outbox && outbox.Schema == t.table.Schema
 		}
-		qualified, err = slot.ParseTable(name)
+		qualified, err = catalog.ParseTable(name)
 		return err == nil && qualified == outbox
 	})
 }
@@ -73,7 +73,7 @@ func (d *database) checkGuards(ctx context.Context) {
 		return
 	}
 	all := guardTriggers(slices.DeleteFunc(triggers, func(t guardTrigger) bool { return len(t.args) == 0 }))
-	seen := map[slot.Table]bool{}
+	seen := map[catalog.Table]bool{}
 	for _, t := range all {
 		switch {
 		case t.isNote():
@@ -91,7 +91,7 @@ func (d *database) checkGuards(ctx context.Context) {
 }
 
 // find returns a table's trigger, or the zero value.
-func (all guardTriggers) find(table slot.Table, name string) guardTrigger {
+func (all guardTriggers) find(table catalog.Table, name string) guardTrigger {
 	for _, t := range all {
 		if t.table == table && t.name == name {
 			return t
@@ -101,13 +101,13 @@ func (all guardTriggers) find(table slot.Table, name string) guardTrigger {
 }
 
 // outboxesOf returns the configured tables on which a guard relies. There are none for another service's guard.
-func (all guardTriggers) outboxesOf(guard guardTrigger, configured []slot.Table) []slot.Table {
-	return slices.DeleteFunc(slices.Clone(configured), func(outbox slot.Table) bool {
+func (all guardTriggers) outboxesOf(guard guardTrigger, configured []catalog.Table) []catalog.Table {
+	return slices.DeleteFunc(slices.Clone(configured), func(outbox catalog.Table) bool {
 		return !guard.namesOutbox(outbox) && all.find(outbox, guard.noteName()).name == ""
 	})
 }
 
-func (all guardTriggers) describe(guard guardTrigger, outboxes []slot.Table) diagnosis.CheckGuard {
+func (all guardTriggers) describe(guard guardTrigger, outboxes []catalog.Table) diagnosis.CheckGuard {
 	insert := all.find(guard.table, "walpost_require_event")
 	updates := slices.DeleteFunc(slices.Clone(all), func(t guardTrigger) bool {
 		return t.table != guard.table || !strings.HasPrefix(t.name, "walpost_require_event_update")

@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // unlessDenied is outcome, but leaves a check open if it failed for a privilege that is reported already.
@@ -93,7 +94,7 @@ func (d *database) checkCursor(ctx context.Context, o *diagnosis.CheckObject) {
 }
 
 func (d *database) checkPublication(ctx context.Context, o *diagnosis.CheckObject) {
-	publication, err := slot.FindPublication(ctx, d.conn, o.Name)
+	publication, err := catalog.FindPublication(ctx, d.conn, o.Name)
 	if err != nil {
 		o.CheckOutcome = outcome(err)
 		return
@@ -108,9 +109,9 @@ func (d *database) checkPublication(ctx context.Context, o *diagnosis.CheckObjec
 		o.CheckOutcome = outcome(d.unselected)
 		return
 	}
-	published, err := slot.CheckPublication(ctx, d.conn, o.Name, d.tables)
+	published, err := catalog.CheckPublication(ctx, d.conn, o.Name, d.tables)
 	if err == nil && !d.outbox.Connector {
-		err = slot.CheckComplete(ctx, d.conn, published, d.tables)
+		err = catalog.CheckComplete(ctx, d.conn, published, d.tables)
 	}
 	if o.CheckOutcome = outcome(err); err == nil {
 		o.Seen = fmt.Sprintf("publication %q publishes %s and covers the outbox", o.Name, published.Operations())
@@ -139,7 +140,7 @@ func (d *database) checkSlot(ctx context.Context, o *diagnosis.CheckObject) {
 			return
 		}
 	case !info.Exists && d.stored.Known() && !d.facts.Messages:
-		err = &slot.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q was dropped, or is not on this server", info.Name), Fix: problem.Run(walpost.Recover)}
+		err = &catalog.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q was dropped, or is not on this server", info.Name), Fix: problem.Run(walpost.Recover)}
 	case err == nil && d.facts.Tables.OK():
 		err = source.CheckOwner(ctx, d.conn, d.cfg, d.tables)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/tablecheck"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // maxTopics bounds the sampled topics that are checked.
@@ -85,8 +85,8 @@ func (d ownChecks) routeSample(ctx context.Context) {
 	d.facts.Routing.Warn(report.Warnings...)
 }
 
-func (d *database) sampleTable(ctx context.Context, translator route.Translator, t slot.Table) error {
-	def, err := slot.FindTable(ctx, d.conn, t)
+func (d *database) sampleTable(ctx context.Context, translator route.Translator, t catalog.Table) error {
+	def, err := catalog.FindTable(ctx, d.conn, t)
 	index, selected := translator.Lookup(t.Schema, t.Name)
 	if err != nil || def == nil || !selected {
 		return err

@@ -16,7 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // OpenGaps gives the gaps of a slot or cursor. denied says that this role may read the checkpoint, and not the gaps: there
@@ -80,7 +81,7 @@ func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *diagnosis.Fact
 }
 
 // count adds a table's rows to sum; see CountWritten.
-func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t slot.Table, xid string, partitions []uint32, within time.Duration, sum *diagnosis.Exposure) error {
+func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t catalog.Table, xid string, partitions []uint32, within time.Duration, sum *diagnosis.Exposure) error {
 	if within < time.Millisecond {
 		return context.DeadlineExceeded
 	}
@@ -97,12 +98,12 @@ func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t slot.Table, xid 
 
 // CountWritten counts the rows that the transaction xid and later ones wrote; with an empty xid, all rows. limit runs
 // the scan of the table with the caller's timeout. If partitions are given, only their rows count.
-func CountWritten(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t slot.Table, xid string, limit func(scan func() error) error, partitions ...uint32) (e diagnosis.Exposure, err error) {
+func CountWritten(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t catalog.Table, xid string, limit func(scan func() error) error, partitions ...uint32) (e diagnosis.Exposure, err error) {
 	at, table := "null::timestamptz", pg.QuoteQualified(t.Schema, t.Name)
-	if def, err := slot.FindTable(ctx, conn, t); err == nil && def != nil {
+	if def, err := catalog.FindTable(ctx, conn, t); err == nil && def != nil {
 		def.TimeZone = cfg.Retention.TimeZone
-		if written, err := slot.WrittenAt(ctx, conn, def, cfg.Retention.TimeColumn); err == nil {
-			at = slot.Finite(written)
+		if written, err := tablescan.WrittenAt(ctx, conn, def, cfg.Retention.TimeColumn); err == nil {
+			at = tablescan.Finite(written)
 		}
 	}
 	sql, args := "select count(*), min("+at+"), max("+at+") from "+table+" where true", []any(nil)
@@ -117,7 +118,7 @@ func CountWritten(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t slo
 			return err
 		}
 		if len(partitions) > 0 {
-			condition, err := slot.InPartitions(ctx, conn, partitions...)
+			condition, err := catalog.InPartitions(ctx, conn, partitions...)
 			if err != nil {
 				return err
 			}

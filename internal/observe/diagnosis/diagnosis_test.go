@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestRightCause checks incidents in which another cause looks plausible.
@@ -106,12 +107,12 @@ func TestRightCause(t *testing.T) {
 		{"streamed transaction", health.Lagging, "is streamed", "spills", lags(600, Sender{Samples: 7, Streams: true}, nil)},
 		{"publication of all tables", health.Lagging, "work_mem", "narrowing-a-publication", func(f *Facts) {
 			lags(600, Sender{Samples: 7, Spills: true}, nil)(f)
-			f.Published = &slot.Published{Publication: slot.Publication{Name: "dbz", AllTables: true}}
+			f.Published = &catalog.Published{Publication: catalog.Publication{Name: "dbz", AllTables: true}}
 		}},
 		{"publication of all tables, with streaming", health.Lagging, "narrowing-a-publication", "work_mem", func(f *Facts) {
 			f.StreamsLarge = true
 			lags(600, Sender{Samples: 7, Spills: true}, nil)(f)
-			f.Published = &slot.Published{Publication: slot.Publication{Name: "dbz", AllTables: true}}
+			f.Published = &catalog.Published{Publication: catalog.Publication{Name: "dbz", AllTables: true}}
 		}},
 		{"idle WAL sender", OK, "catching up", "decoding", lags(60, Sender{Samples: 7, Idle: 7}, nil)},
 		{"slow relay", OK, "walpost reads", "decoding", lags(60, blocked, nil)},

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Facts is what PostgreSQL, the relay and Kafka say about one slot or cursor. Package status gathers them.
@@ -34,18 +35,18 @@ type Facts struct {
 	HadSlot        bool       // a checkpoint shows that it once existed
 	Dropped        *Operation // an operator has dropped the slot with "walpost slot drop"
 	WrongSource    error      // there is a cursor of that name instead
-	Tables         []slot.Table
-	Published      *slot.Published
+	Tables         []catalog.Table
+	Published      *catalog.Published
 	PublicationErr error
-	Unpublished    error       // a selected table is not published; the others are
-	Locked         *slot.Error // another role keeps the relay from reading the table
+	Unpublished    error          // a selected table is not published; the others are
+	Locked         *catalog.Error // another role keeps the relay from reading the table
 	Standbys       []slot.OnStandby
 	Followers      []string // the standbys and physical slots that the primary knows of
 	Sender         Sender
 	StreamsLarge   bool // postgres.streaming is on
 	Snapshot       SnapshotState
 	SnapshotDone   *SnapshotProgress // as stored; nil: none
-	TwoPrimaries   *slot.Error       // an older primary has the slot
+	TwoPrimaries   *catalog.Error    // an older primary has the slot
 	NoStandby      *pg.Error         // the primary lacks a synchronous standby
 	WAL            guard.Verdict
 
@@ -65,7 +66,7 @@ type Facts struct {
 	Older         bool                          // rows from before the slot await the operator's decision
 	Unstarted     bool                          // no relay has claimed the checkpoint yet
 	Quarantine    *checkpoint.QuarantineSummary // nil: there is none
-	Stranded      []*slot.Error                 // quarantined events of other slots that have no relay
+	Stranded      []*catalog.Error              // quarantined events of other slots that have no relay
 	DeletedTopics []string
 	KafkaOnly     checkpoint.KafkaOnlySummary
 	Reused        error                   // a sequence gives the ids of lost events again

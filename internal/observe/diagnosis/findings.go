@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // farBehind is the age of an event from which the alert WalpostEventsLate pages.
@@ -31,7 +32,7 @@ func (l *list) addErr(code health.Code, err error) {
 	}
 }
 
-func (l *list) addSlotErr(code health.Code, err *slot.Error) {
+func (l *list) addSlotErr(code health.Code, err *catalog.Error) {
 	if err != nil {
 		l.add(health.FindingOf(code, err))
 	}
@@ -161,8 +162,8 @@ func sourceCode(err error) health.Code {
 		err  error
 		code health.Code
 	}{
-		{slot.ErrNotFound, health.SlotMissing}, {slot.ErrLost, health.SlotLost}, {slot.ErrForeign, health.ForeignHistory}, {slot.ErrPublication, health.Publication},
-		{slot.ErrTable, health.TableUnfit}, {slot.ErrServer, health.ServerSetting}, {slot.ErrDenied, health.NotPermitted},
+		{slot.ErrNotFound, health.SlotMissing}, {slot.ErrLost, health.SlotLost}, {slot.ErrForeign, health.ForeignHistory}, {catalog.ErrPublication, health.Publication},
+		{catalog.ErrTable, health.TableUnfit}, {catalog.ErrServer, health.ServerSetting}, {catalog.ErrDenied, health.NotPermitted},
 	} {
 		if errors.Is(err, k.err) {
 			return k.code

@@ -7,6 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestSameFault(t *testing.T) {
@@ -36,7 +37,7 @@ func TestCheckShowsSQLOnItsOwn(t *testing.T) {
 		problem.SQL(sql).Prefix("first add a key. "): {"first add a key. " + sql, ""},
 	} {
 		var report checkWriter
-		checkItem{to: &report}.problem(health.Fail, fmt.Errorf("start: %w", &slot.Error{Text: "unlogged", Fix: hint}))
+		checkItem{to: &report}.problem(health.Fail, fmt.Errorf("start: %w", &catalog.Error{Text: "unlogged", Fix: hint}))
 		if line := report.Lines[0]; line.Text != "start: unlogged" || line.Next.String() != want[0] || line.Hint.After(line.Next).String() != want[1] {
 			t.Errorf("got %q, %q and %q, want %q", line.Text, line.Next, line.Hint, want)
 		}
@@ -47,7 +48,7 @@ func TestPublicationComesBeforeALostSlot(t *testing.T) {
 	t.Parallel()
 	for hadSlot, first := range map[bool]health.Code{true: health.Publication, false: health.SlotMissing} {
 		var found list
-		SlotSource{}.addFaults(&Facts{Slot: &slot.Info{}, HadSlot: hadSlot, SlotErr: slot.ErrNotFound, PublicationErr: slot.ErrPublication}, &found, nil)
+		SlotSource{}.addFaults(&Facts{Slot: &slot.Info{}, HadSlot: hadSlot, SlotErr: slot.ErrNotFound, PublicationErr: catalog.ErrPublication}, &found, nil)
 		if len(found) != 2 || found[0].Code != first {
 			t.Errorf("had a slot: %t: got %v", hadSlot, found)
 		}

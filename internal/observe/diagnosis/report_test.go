@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 var updateReports = flag.Bool("update", false, "rewrite the golden files")
@@ -30,7 +31,7 @@ var (
 	kafkaDown  = &client.Error{Partition: -1, Verdict: client.Verdict{Class: sink.Passing, Reason: "connection_refused", Hint: problem.Plain("check that the broker runs")}}
 	wrongLogin = &client.Error{Partition: -1, Verdict: client.Verdict{Class: sink.Permanent, Reason: "SASL_AUTHENTICATION_FAILED", Hint: problem.Plain("check the password")}}
 	slotGone   = slot.CheckSlot(&slot.Info{Name: "s"}, "")
-	noPub      = &slot.Error{Kind: slot.ErrPublication, Text: `publication "p" does not exist`, HintText: `run "walpost init", which creates it`}
+	noPub      = &catalog.Error{Kind: catalog.ErrPublication, Text: `publication "p" does not exist`, HintText: `run "walpost init", which creates it`}
 )
 
 // healthyFacts are seen beside a relay that is publishing.
@@ -78,8 +79,8 @@ func TestDiagnose(t *testing.T) {
 	t.Parallel()
 	missing := &client.Error{Topic: "orders", Partition: -1, Verdict: client.Verdict{Class: sink.Permanent, Reason: sink.TopicMissing, Hint: problem.Plain("create topic orders; or set topics.create")}}
 	large := &client.Error{Topic: "files", Verdict: client.Verdict{Class: sink.Poison, Reason: sink.MessageTooLarge, Hint: problem.Plain("raise max.message.bytes")}}
-	marked := func(version string) *slot.Published {
-		return &slot.Published{Publication: slot.Publication{Version: version}, Tables: []slot.PublishedTable{{Table: slot.Table{Schema: "public", Name: "o"}}}}
+	marked := func(version string) *catalog.Published {
+		return &catalog.Published{Publication: catalog.Publication{Version: version}, Tables: []catalog.PublishedTable{{Table: catalog.Table{Schema: "public", Name: "o"}}}}
 	}
 	var golden strings.Builder
 	for _, c := range []struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // SlotSource is the Source of a relay that streams from a replication slot. It needs Facts.Slot.
@@ -41,7 +42,7 @@ func (SlotSource) addFaults(f *Facts, l *list, reported []health.Finding) bool {
 		l.add(f.slotFault())
 	}
 	l.addErr(health.TableUnpublished, f.Unpublished)
-	if r := f.Relay; r != nil && f.Published != nil && f.PublicationErr == nil && slot.MarkedName(r.Publication) == f.Published.Name {
+	if r := f.Relay; r != nil && f.Published != nil && f.PublicationErr == nil && catalog.MarkedName(r.Publication) == f.Published.Name {
 		if err := f.Published.ChangedSince(r.Publication); err != nil {
 			l.add(health.NewFinding(health.PublicationChanged, err.Error(), "the relay detects the change at its next check (postgres.poll_interval) and records a gap if events may be missing"))
 		}

@@ -5,13 +5,14 @@ import (
 
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestAwaitedTableExplainsMissingFirstSlot(t *testing.T) {
 	t.Parallel()
 	for hadSlot, want := range map[bool]health.Code{false: health.TableUnfit, true: health.SlotMissing} {
 		f := &Facts{
-			Source: SlotSource{}, Slot: &slot.Info{}, HadSlot: hadSlot, SlotErr: slot.ErrNotFound, PublicationErr: slot.ErrTable,
+			Source: SlotSource{}, Slot: &slot.Info{}, HadSlot: hadSlot, SlotErr: slot.ErrNotFound, PublicationErr: catalog.ErrTable,
 			Waiters: []Waiter{{ID: "a", Kind: ForStart, Fault: health.NewFinding(health.TableUnfit, "no table", "create it")}},
 		}
 		if found := f.findings(); found[0].Code != want || found.has(health.SlotMissing) != hadSlot {

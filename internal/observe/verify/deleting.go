@@ -9,7 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Many applications delete each outbox row right after inserting it, and leave the event only in the WAL. The server's
@@ -22,7 +22,7 @@ select coalesce(sum(pg_stat_get_tuples_deleted(oid)), 0)::bigint, coalesce(sum(p
 
 // deletions are the statistics of one outbox table.
 type deletions struct {
-	table   slot.Table
+	table   catalog.Table
 	deleted int64 // rows that something other than walpost's cleanup has deleted
 	live    int64
 }
@@ -30,8 +30,8 @@ type deletions struct {
 // usual reports whether most rows were deleted, rather than a few by hand.
 func (d deletions) usual() bool { return d.deleted > d.live }
 
-func readDeletions(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table) ([]deletions, error) {
-	list, names := make([]deletions, len(tables)), slot.TableNames(tables)
+func readDeletions(ctx context.Context, conn *pgx.Conn, slotName string, tables []catalog.Table) ([]deletions, error) {
+	list, names := make([]deletions, len(tables)), catalog.TableNames(tables)
 	for i, t := range tables {
 		list[i].table = t
 		if err := pg.InquireRow(ctx, conn, deletionsSQL, pg.QuoteQualified(t.Schema, t.Name)).Scan(&list[i].deleted, &list[i].live); err != nil {
@@ -54,7 +54,7 @@ func readDeletions(ctx context.Context, conn *pgx.Conn, slotName string, tables 
 }
 
 // DeletingTables names those of the outbox tables whose rows the application usually deletes.
-func DeletingTables(ctx context.Context, conn *pgx.Conn, slotName string, tables []slot.Table) ([]string, error) {
+func DeletingTables(ctx context.Context, conn *pgx.Conn, slotName string, tables []catalog.Table) ([]string, error) {
 	list, err := readDeletions(ctx, conn, slotName, tables)
 	return tablesWhere(list, deletions.usual), err
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestApplicationDeletesRows: records of deleted rows are no findings, and hide none.
@@ -20,7 +20,7 @@ func TestApplicationDeletesRows(t *testing.T) {
 	t.Parallel()
 	opt, other := outbox(t)
 	opt.Topics = func(string) bool { return true }
-	tables, named := []slot.Table{opt.Tables[0].Table}, []string{"public.outbox_events"}
+	tables, named := []catalog.Table{opt.Tables[0].Table}, []string{"public.outbox_events"}
 	one, two := record(uuid.NewString(), "a", "{}"), record(uuid.NewString(), "a", "{}")
 	type counts = map[verify.Kind]int64
 	check := func(name string, records []sink.Record, deleting []string, rowless int64, want counts) {

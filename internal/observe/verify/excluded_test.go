@@ -12,13 +12,13 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestI9SnapshotConditionExcusesOnlyOlderRows(t *testing.T) {
 	t.Parallel()
 	opt, other := outbox(t)
-	opt.SnapshotCondition = func(context.Context, *slot.Definition) (string, error) { return "event_type = 'NEW'", nil }
+	opt.SnapshotCondition = func(context.Context, *catalog.Definition) (string, error) { return "event_type = 'NEW'", nil }
 	const id = "00000000-0000-0000-0000-00000000000"
 	testkit.ExecOn(t, other, `alter table outbox_events alter created_at drop not null`)
 	testkit.ExecOn(t, other, `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, created_at)
@@ -44,7 +44,7 @@ func TestSnapshotConditionDoesNotExcuseWrongTopic(t *testing.T) {
 	must.OK(t, (&checkpoint.Operation{Slot: opt.Slot, Command: "walpost run"}).Log(t.Context(), opt.Conn, ""))
 	record.Topic = "wrong"
 	opt.Kafka = holding{records: []sink.Record{record}}
-	opt.SnapshotCondition = func(context.Context, *slot.Definition) (string, error) { return "event_type = 'NEW'", nil }
+	opt.SnapshotCondition = func(context.Context, *catalog.Definition) (string, error) { return "event_type = 'NEW'", nil }
 	if got := compare(t, opt); got.Counts[verify.WrongTopic] != 1 || len(got.Replay) != 1 {
 		t.Errorf("got %+v, want a replay of the misrouted event", got)
 	}

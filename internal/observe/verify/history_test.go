@@ -9,13 +9,13 @@ import (
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestHistoryEndLeavesOutOnlyOlderRows(t *testing.T) {
 	t.Parallel()
 	opt, other := outbox(t)
-	opt.SnapshotCondition = func(context.Context, *slot.Definition) (string, error) { return "", nil }
+	opt.SnapshotCondition = func(context.Context, *catalog.Definition) (string, error) { return "", nil }
 	testkit.ExecOn(t, other, `insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at, created_at)
 		select gen_random_uuid(), 'order', 'a', 'Placed', '{}', now(), now() + hours * interval '1 hour' from unnest(array[-2, -1, 1]) hours`)
 	must.OK(t, (&checkpoint.Operation{Slot: opt.Slot, Command: "walpost run"}).Log(t.Context(), opt.Conn, ""))

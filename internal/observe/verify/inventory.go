@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // inventory is what was read from PostgreSQL and Kafka. Only recordSet.readMore adds to it, between two passes.
@@ -59,11 +59,11 @@ func read(ctx context.Context, opt *Options, db *tableReader) (_ *inventory, err
 
 // readBookkeeping reads what must be known before the rows: which were deleted, and which the snapshot left out.
 func (inv *inventory) readBookkeeping(ctx context.Context, opt *Options, db *tableReader) error {
-	var list []slot.Table
+	var list []catalog.Table
 	for _, def := range opt.Tables {
 		list = append(list, def.Table)
 	}
-	cleaned, err := checkpoint.CleanedOf(ctx, opt.Conn, opt.Slot, slot.TableNames(list), time.Time{}, time.Time{})
+	cleaned, err := checkpoint.CleanedOf(ctx, opt.Conn, opt.Slot, catalog.TableNames(list), time.Time{}, time.Time{})
 	if err != nil && !pg.IsMissingTable(err) {
 		return pg.Describe(err)
 	}

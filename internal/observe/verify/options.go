@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Kafka is the part of dedup.Reader that this package uses.
@@ -24,10 +24,10 @@ type Kafka interface {
 type Options struct {
 	Conn        *pgx.Conn // dedicated to the run; cleanup is paused until it is closed
 	Slot        string
-	Tables      []*slot.Definition
-	Were        map[uint32]slot.Table // the former names of renamed tables, by OID
-	LeftOut     tables.Set            // outbox tables that cannot be read
-	TimeColumn  string                // holds a row's write time; if empty, slot.WrittenAt chooses
+	Tables      []*catalog.Definition
+	Were        map[uint32]catalog.Table // the former names of renamed tables, by OID
+	LeftOut     tables.Set               // outbox tables that cannot be read
+	TimeColumn  string                   // holds a row's write time; if empty, tablescan.WrittenAt chooses
 	Translator  route.Translator
 	Kafka       Kafka
 	Partitioner codec.Partitioner // the same as the relay's
@@ -57,7 +57,7 @@ type Options struct {
 	// Since, if not empty, selects exactly the rows written from this point on, whatever their times. A row's time can
 	// be the start of its transaction, and the server's clock can be set back.
 	Since string
-	// Partition, if not empty, is a condition from slot.InPartitions. Run then only finds out which of these rows, whatever
+	// Partition, if not empty, is a condition from catalog.InPartitions. Run then only finds out which of these rows, whatever
 	// their times, lack a record. One that Kafka has removed is missing too. The caller keeps cleanup from the rows.
 	Partition string
 	// Root is the OID of that partition's outbox table, to which the caller limits Tables.
@@ -74,7 +74,7 @@ type Options struct {
 	// InTables reports which of the ids have a row in any table.
 	InTables func(ctx context.Context, ids []string) (map[string]bool, error)
 	// SnapshotCondition returns a table's snapshot_condition as SQL, or "". It may be nil.
-	SnapshotCondition func(context.Context, *slot.Definition) (string, error)
+	SnapshotCondition func(context.Context, *catalog.Definition) (string, error)
 	// Show reports progress. It may be nil.
 	Show func(what string, done, of int64)
 

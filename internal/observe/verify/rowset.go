@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // rowSet is PostgreSQL's side of the inventory.
@@ -130,7 +131,7 @@ func (l *rowLoader) whereSQL(written string) string {
 	}
 	where := " where " + strings.Join(terms, " and ")
 	// A row without a time may belong to any window. Commit times are the exception: the server forgets only old ones.
-	if l.window.from.IsZero() || !slot.IsCommitTime(written) {
+	if l.window.from.IsZero() || !tablescan.IsCommitTime(written) {
 		where += " or " + written + " is null or " + written + " in ('infinity', '-infinity')"
 	}
 	return where

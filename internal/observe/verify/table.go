@@ -16,6 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // tableReader queries the outbox tables, and converts their rows to records as the relay does.
@@ -30,7 +32,7 @@ type tableReader struct {
 
 // table is an outbox table that is prepared for reading.
 type table struct {
-	def        *slot.Definition
+	def        *catalog.Definition
 	source     uint32 // its index in Translator.Tables
 	translator route.Translator
 	maker      *rows.Maker
@@ -88,9 +90,9 @@ func (r *tableReader) open(ctx context.Context, i int) (*table, error) {
 	if err != nil {
 		return nil, err
 	}
-	written, err := slot.WrittenAt(ctx, r.opt.Conn, def, r.opt.TimeColumn)
+	written, err := tablescan.WrittenAt(ctx, r.opt.Conn, def, r.opt.TimeColumn)
 	timeOptional := r.opt.Whole || r.opt.ignoresTimes() || r.deletions[i].emptied()
-	if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrTable && timeOptional {
+	if e, ok := errors.AsType[*catalog.Error](err); ok && e.Kind == catalog.ErrTable && timeOptional {
 		written = ""
 	} else if err != nil {
 		return nil, err
@@ -98,7 +100,7 @@ func (r *tableReader) open(ctx context.Context, i int) (*table, error) {
 	if r.opt.Since != "" && def.LacksZone(written) { // the transaction id selects the rows, and a local time would hide some
 		written = ""
 	}
-	growing, err := slot.Growing(ctx, r.opt.Conn, def)
+	growing, err := tablescan.Growing(ctx, r.opt.Conn, def)
 	if err != nil {
 		return nil, err
 	}
@@ -126,20 +128,20 @@ func (r *tableReader) open(ctx context.Context, i int) (*table, error) {
 }
 
 func microsSQL(timestamp string) string {
-	return "(date_part('epoch', " + slot.Finite(timestamp) + ") * 1000000)::bigint"
+	return "(date_part('epoch', " + tablescan.Finite(timestamp) + ") * 1000000)::bigint"
 }
 
 // each calls visit for the rows that where selects. A row is valid only during its call.
 func (r *tableReader) each(ctx context.Context, t *table, where string, visit func(*outboxRow) error) error {
 	row := outboxRow{record: new(sink.Record)}
-	take := func(values [][]byte, long *slot.Long) error {
+	take := func(values [][]byte, long *tablescan.Long) error {
 		if err := t.decode(values, long, &row); err != nil {
 			return err
 		}
 		return visit(&row)
 	}
 	if r.rowByRow {
-		return slot.EachRow(ctx, r.opt.Conn, t.def, t.columns, where, take)
+		return tablescan.EachRow(ctx, r.opt.Conn, t.def, t.columns, where, take)
 	}
 	from := pg.QuoteQualified(t.def.Schema, t.def.Name)
 	if !t.def.Partitioned {
@@ -157,8 +159,8 @@ func (r *tableReader) each(ctx context.Context, t *table, where string, visit fu
 	case err == nil, slot.Unprintable(err):
 		return err
 	case pg.SQLState(err) == pgerrcode.InsufficientPrivilege:
-		return &slot.Error{
-			Kind: slot.ErrDenied, Text: "read " + t.def.String(), SQLState: pgerrcode.InsufficientPrivilege, Err: err,
+		return &catalog.Error{
+			Kind: catalog.ErrDenied, Text: "read " + t.def.String(), SQLState: pgerrcode.InsufficientPrivilege, Err: err,
 			HintText: "grant select on " + pg.QuoteQualified(t.def.Schema, t.def.Name) + " to this role; under row-level security it needs bypassrls",
 		}
 	}
@@ -179,13 +181,13 @@ func (r *tableReader) awaitPublished(ctx context.Context) error {
 // table, so call it only when there is a finding.
 func (r *tableReader) sequenceRestarted(ctx context.Context, i int) (_ bool, err error) {
 	if _, known := r.restarted[i]; !known {
-		r.restarted[i], err = slot.BegunAgain(ctx, r.opt.Conn, r.opt.Tables[i])
+		r.restarted[i], err = tablescan.BegunAgain(ctx, r.opt.Conn, r.opt.Tables[i])
 	}
 	return r.restarted[i], err
 }
 
 // decode overwrites row with the values of t.columns.
-func (t *table) decode(values [][]byte, long *slot.Long, row *outboxRow) (err error) {
+func (t *table) decode(values [][]byte, long *tablescan.Long, row *outboxRow) (err error) {
 	n := len(t.def.Columns)
 	if len(values) < len(t.columns) || len(values[n+unconfirmedColumn]) == 0 {
 		return pg.WrongAnswer()
@@ -206,7 +208,7 @@ func (t *table) decode(values [][]byte, long *slot.Long, row *outboxRow) (err er
 }
 
 // convert creates the row's record. A temporary rejection is an error, because it leaves the record unknown.
-func (t *table) convert(values [][]byte, long *slot.Long, row *outboxRow) error {
+func (t *table) convert(values [][]byte, long *tablescan.Long, row *outboxRow) error {
 	t.maker.Change.Transaction.CommitTime = row.written
 	publish, err := t.maker.Record(values, long, row.record)
 	if reject, ok := errors.AsType[*event.Reject](err); ok && !reject.Passing {

@@ -26,6 +26,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -49,10 +50,10 @@ func (e empty) DescribeTopics(context.Context, []string) (map[string]dedup.Topic
 // outbox is one without a relay, and what it takes to compare it.
 func outbox(t *testing.T) (opt verify.Options, other *pgx.Conn) {
 	t.Helper()
-	dsn, name, table := testkit.Postgres(t, 0).NewDB(t), testkit.Unique("verify"), slot.Table{Schema: "public", Name: "outbox_events"}
+	dsn, name, table := testkit.Postgres(t, 0).NewDB(t), testkit.Unique("verify"), catalog.Table{Schema: "public", Name: "outbox_events"}
 	server, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
-	if _, err := setup.Install(t.Context(), server, setup.Desired{Slot: name, Publication: name, Tables: []slot.Table{table}, CreateTables: true, Checkpoint: true}); err != nil {
+	if _, err := setup.Install(t.Context(), server, setup.Desired{Slot: name, Publication: name, Tables: []catalog.Table{table}, CreateTables: true, Checkpoint: true}); err != nil {
 		t.Fatal(err)
 	}
 	outbox := tables.Own(&config.Config{Topic: "<aggregate_type>", Postgres: config.Postgres{Tables: []config.Table{{Schema: table.Schema, Name: table.Name}}}})
@@ -369,9 +370,9 @@ func TestOrderThatIsNotCompared(t *testing.T) {
 	writer := testkit.Connect(t, opt.Conn.Config().ConnString())
 	testkit.ExecOn(t, writer, `create table archive as select * from outbox_events limit 0`) // it has no sequence
 	testkit.ExecOn(t, writer, `alter table archive alter created_at set default now()`)
-	archive, err := slot.FindTable(t.Context(), writer, slot.Table{Schema: "public", Name: "archive"})
+	archive, err := catalog.FindTable(t.Context(), writer, catalog.Table{Schema: "public", Name: "archive"})
 	must.OK(t, err)
-	opt.Were, opt.Tables, opt.Whole = map[uint32]slot.Table{archive.OID: opt.Tables[0].Table}, append(opt.Tables, archive), true
+	opt.Were, opt.Tables, opt.Whole = map[uint32]catalog.Table{archive.OID: opt.Tables[0].Table}, append(opt.Tables, archive), true
 	if report := compare(t, opt); report.Apart != nil || report.Orderless != 0 {
 		t.Errorf("with events of one table: %+v", report)
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// A publication's mark, in checkpoint.publication, is a slot.Published as JSON, or "". Go code decodes it with
+// A publication's mark, in checkpoint.publication, is a catalog.Published as JSON, or "". Go code decodes it with
 // encoding/json into that type. This file has what SQL knows of its fields.
 
 // MarkTablesSQL is a FROM item with a row for each table of a mark. The caller appends an alias. The columns are

@@ -42,7 +42,7 @@ type LastRow struct {
 	Table  string            `json:"table"`
 	Column string            `json:"column"`
 	Number int64             `json:"number"`
-	Says   map[string]string `json:"says"` // the slot.ValueDigest of each column
+	Says   map[string]string `json:"says"` // the tablescan.ValueDigest of each column
 }
 
 // String returns the entry.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Column is what a guess knows about a column.
@@ -83,12 +83,12 @@ select attname, attnotnull or typnotnull,
  order by attnum`
 
 // constraints returns the published columns of a table, without looking at its rows.
-func constraints(ctx context.Context, conn *pgx.Conn, def *slot.Definition) ([]Column, error) {
+func constraints(ctx context.Context, conn *pgx.Conn, def *catalog.Definition) ([]Column, error) {
 	rows, _ := conn.Query(ctx, constraintsSQL, int64(def.OID))
 	var columns []Column
 	var c Column
 	_, err := pgx.ForEachRow(rows, []any{&c.Name, &c.NotNull, &c.Unique, &c.Counted, &c.HasDefault}, func() error {
-		if at := slices.IndexFunc(def.Columns, func(d slot.Column) bool { return d.Name == c.Name }); at >= 0 {
+		if at := slices.IndexFunc(def.Columns, func(d catalog.Column) bool { return d.Name == c.Name }); at >= 0 {
 			c.Type = cmp.Or(def.Columns[at].BaseOID, def.Columns[at].TypeOID)
 			columns = append(columns, c)
 		}
@@ -101,7 +101,7 @@ func constraints(ctx context.Context, conn *pgx.Conn, def *slot.Definition) ([]C
 }
 
 // describe returns the published columns of a table. For those that might hold headers or a status, it samples some rows.
-func describe(ctx context.Context, conn *pgx.Conn, def *slot.Definition) ([]Column, error) {
+func describe(ctx context.Context, conn *pgx.Conn, def *catalog.Definition) ([]Column, error) {
 	columns, err := constraints(ctx, conn, def)
 	if err != nil {
 		return nil, err

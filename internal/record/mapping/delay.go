@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"regexp"
 
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 var (
@@ -19,7 +19,7 @@ var (
 )
 
 // DelayColumns returns the columns whose names suggest a delay, and the other time columns, whose values could show one.
-func DelayColumns(def *slot.Definition) (named, possible []string) {
+func DelayColumns(def *catalog.Definition) (named, possible []string) {
 	for _, d := range def.Columns {
 		c := Column{Name: d.Name, Type: cmp.Or(d.BaseOID, d.TypeOID)}
 		switch name := normalize(c.Name); {

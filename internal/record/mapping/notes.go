@@ -13,16 +13,16 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
-func warning(text, hint string) *slot.Error {
-	return &slot.Error{Kind: slot.ErrTable, Text: text, HintText: hint}
+func warning(text, hint string) *catalog.Error {
+	return &catalog.Error{Kind: catalog.ErrTable, Text: text, HintText: hint}
 }
 
 // Notes reports what the records of a table lack: a key, and the columns that give no header. The plan is that of
 // def.Columns, and marks is the column in which a polling relay marks rows.
-func Notes(t config.Table, def *slot.Definition, plan *event.Plan, marks string) (notes []*slot.Error) {
+func Notes(t config.Table, def *catalog.Definition, plan *event.Plan, marks string) (notes []*catalog.Error) {
 	switch c := plan.Columns(); {
 	case c.AggregateID == "":
 		notes = append(notes, warning(fmt.Sprintf("table %s has no key column: its records have no key, and its events have no order", t),
@@ -37,7 +37,7 @@ func Notes(t config.Table, def *slot.Definition, plan *event.Plan, marks string)
 	return notes
 }
 
-func unsentColumns(t config.Table, def *slot.Definition, plan *event.Plan, marks string) *slot.Error {
+func unsentColumns(t config.Table, def *catalog.Definition, plan *event.Plan, marks string) *catalog.Error {
 	sending := t
 	sending.Headers = slices.Clone(t.Headers)
 	given := plan.Headers()
@@ -65,13 +65,13 @@ func unsentColumns(t config.Table, def *slot.Definition, plan *event.Plan, marks
 			sending.YAML(), config.YAMLList(slices.Concat(t.Ignore, unsent), config.YAMLText)))
 }
 
-func holdsHeaders(c slot.Column) bool {
+func holdsHeaders(c catalog.Column) bool {
 	column := Column{Name: c.Name, Type: cmp.Or(c.BaseOID, c.TypeOID)}
 	return column.Type < firstUserOID && column.Type != pgtype.XMLOID && headersRole.rank(&column) >= 0
 }
 
 // isOurs reports whether walpost created a column for its own use: in its layout, or for polling.
-func isOurs(c slot.Column, plan *event.Plan) bool {
+func isOurs(c catalog.Column, plan *event.Plan) bool {
 	roles := plan.Columns()
 	layout := roles.ID == "event_id" && roles.AggregateType == "aggregate_type" && roles.AggregateID == "aggregate_id" && roles.Payload == "payload"
 	return layout && (c.Name == "seq" || c.Name == "created_at") || c.Name == "tx" && c.Type == "xid8"
@@ -79,7 +79,7 @@ func isOurs(c slot.Column, plan *event.Plan) bool {
 
 // NullableKey warns if the key column allows NULL although the mapping requires a key. It returns nil otherwise, and
 // if the catalog cannot be read.
-func NullableKey(ctx context.Context, conn *pgx.Conn, def *slot.Definition, plan *event.Plan) *slot.Error {
+func NullableKey(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, plan *event.Plan) *catalog.Error {
 	c := plan.Columns()
 	if c.AggregateID == "" || c.OptionalKey {
 		return nil
@@ -94,7 +94,7 @@ func NullableKey(ctx context.Context, conn *pgx.Conn, def *slot.Definition, plan
 
 // UniqueKey warns if the key column is unique, so that no two events share a key. It returns nil otherwise, and if the
 // catalog cannot be read.
-func UniqueKey(ctx context.Context, conn *pgx.Conn, def *slot.Definition, key string) *slot.Error {
+func UniqueKey(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, key string) *catalog.Error {
 	columns, err := constraints(ctx, conn, def)
 	if err != nil || !slices.ContainsFunc(columns, func(c Column) bool { return c.Name == key && c.Unique }) {
 		return nil
@@ -105,7 +105,7 @@ func UniqueKey(ctx context.Context, conn *pgx.Conn, def *slot.Definition, key st
 
 // Generated is the error for a table whose mapping needs a generated column that is not published. The name of the
 // publication may be empty.
-func Generated(t slot.Table, column, publication string) *slot.Error {
+func Generated(t catalog.Table, column, publication string) *catalog.Error {
 	name := "NAME"
 	if publication != "" {
 		name = pg.QuoteIdent(publication)

@@ -8,7 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // OrderCaveat states what else follows from a snapshot_order by creation time.
@@ -21,19 +22,19 @@ var (
 
 // GuessOrder returns the column with the creation time, if snapshot_order is unset, every table has that column, and none
 // has a sequence. A snapshot would otherwise sort a row by its last update. The result is "" if the catalog cannot be read.
-func GuessOrder(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (column string) {
+func GuessOrder(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (column string) {
 	if cfg.Postgres.SnapshotOrder != "" || cfg.Source == config.SourcePoll {
 		return ""
 	}
 	for _, table := range tables {
-		def, err := slot.FindTable(ctx, conn, table)
+		def, err := catalog.FindTable(ctx, conn, table)
 		if err != nil || def == nil {
 			return ""
 		}
 		if column == "" {
 			column = creationTime(def.Columns)
 		}
-		sequence, _, err := slot.NumberColumns(ctx, conn, def)
+		sequence, _, err := tablescan.NumberColumns(ctx, conn, def)
 		if err != nil || sequence != "" || indexOfColumn(def.Columns, column) < 0 {
 			return ""
 		}
@@ -42,7 +43,7 @@ func GuessOrder(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables 
 }
 
 // creationTime returns the timestamp column that is named like the time of the insert, or else of the event, or "".
-func creationTime(columns []slot.Column) string {
+func creationTime(columns []catalog.Column) string {
 	for _, matches := range []func(string) bool{creationTimeName.MatchString, eventTimeName.MatchString} {
 		for _, c := range columns {
 			base := Column{Type: cmp.Or(c.BaseOID, c.TypeOID)}

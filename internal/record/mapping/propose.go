@@ -7,11 +7,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Propose reads the columns of a table and guesses its mapping.
-func Propose(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t config.Table, def *slot.Definition) (*Proposal, error) {
+func Propose(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t config.Table, def *catalog.Definition) (*Proposal, error) {
 	columns, err := describe(ctx, conn, def)
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func Propose(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t config.T
 	}
 	if len(def.Generated) > 0 {
 		p.Why["generated"] = "generated columns, which PostgreSQL does not publish by default: " +
-			config.YAMLList(def.Generated, func(c slot.Column) string { return config.YAMLText(c.Name) })
+			config.YAMLList(def.Generated, func(c catalog.Column) string { return config.YAMLText(c.Name) })
 	}
 	return p, nil
 }
@@ -75,7 +75,7 @@ func Topics(tables []*Proposal, configured string, keep bool) []Topic {
 // characters that Kafka refuses, or if a pattern could match such a name.
 func topicPerTable(tables []*Proposal) string {
 	for _, p := range tables {
-		name := slot.Table{Schema: p.Table.Schema, Name: p.Table.Name}.String()
+		name := catalog.Table{Schema: p.Table.Schema, Name: p.Table.Name}.String()
 		if p.Table.MatchedBy != nil || strings.ContainsAny(name, `"$`) {
 			return "outbox.event.<table|safe>"
 		}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // These match the normalized names of columns in which a framework tracks its own work on a row. finishedName also
@@ -73,7 +73,7 @@ func (c *Column) isTextStatus() bool {
 
 // finishedValues returns the values of a status column that seem to mean success, as SQL strings. They come from its
 // enum type and a sample of rows.
-func finishedValues(ctx context.Context, conn *pgx.Conn, def *slot.Definition, c *Column) (finished []string) {
+func finishedValues(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, c *Column) (finished []string) {
 	var values []string
 	sql := "select array(select enumlabel::text from pg_enum where enumtypid = $1 union (select concat(" + pg.QuoteIdent(c.Name) + ") from " +
 		pg.QuoteQualified(def.Schema, def.Name) + " limit 1000) order by 1)"
@@ -93,14 +93,14 @@ const appendOnlySQL = `select exists (select from pg_trigger where tgrelid = $1 
 
 // RetentionCondition returns the configured condition for deleting a table's rows, as SQL about a row named t; it is
 // empty if there is none. If refused is set, no row may be deleted until the operator changes the configuration.
-func RetentionCondition(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) (sql string, refused *pg.Error, err error) {
+func RetentionCondition(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition) (sql string, refused *pg.Error, err error) {
 	condition, err := cfg.RetentionCondition(def.Schema, def.Name)
 	if err != nil {
 		return "", nil, err
 	}
 	if condition != nil {
 		for _, name := range condition.Columns {
-			if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c slot.Column) bool { return c.Name == name }) {
+			if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c catalog.Column) bool { return c.Name == name }) {
 				return "", &pg.Error{
 					Text:     "the retention condition names column " + pg.QuoteIfNeeded(name) + ", which the table does not have",
 					HintText: "correct the condition, with double quotes around a name in mixed case, or set retention_condition for each table in postgres.tables",

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // partialIndexesSQL lists the partial unique indexes of some tables and their partitions, with the columns of their
@@ -25,13 +25,13 @@ select place, format('%s.%I', c.relnamespace::regnamespace, c.relname), indpred:
 // UnsentIndex is a unique index whose predicate uses a column with a relay's state. It admits one unsent row for each
 // key, and depends on the relay to free the key.
 type UnsentIndex struct {
-	Table  slot.Table
+	Table  catalog.Table
 	Name   string // quoted, with its schema
 	Column string
 }
 
 // UnsentIndexes returns those of some tables. marks is the column in which a polling relay marks rows, and so frees their keys.
-func UnsentIndexes(ctx context.Context, conn *pgx.Conn, defs []*slot.Definition, marks string) (list []UnsentIndex, err error) {
+func UnsentIndexes(ctx context.Context, conn *pgx.Conn, defs []*catalog.Definition, marks string) (list []UnsentIndex, err error) {
 	type partialIndex struct {
 		Place     int // of its table in defs
 		Name      string

@@ -12,7 +12,7 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 var (
@@ -31,7 +31,7 @@ select array(select enumlabel::text from pg_enum where enumtypid = $1
 // GuessWaiting returns a condition for the rows that an earlier relay has neither published nor cancelled, and the
 // columns that seem to record this. Either can be empty. A row in an unknown state counts as waiting, and so does one
 // that only some columns show as published. marks is the column in which a polling relay marks rows.
-func GuessWaiting(ctx context.Context, conn *pgx.Conn, def *slot.Definition, marks string) (condition string, state []string) {
+func GuessWaiting(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, marks string) (condition string, state []string) {
 	columns, _ := constraints(ctx, conn, def)   // other checks report an unreadable catalog
 	var terms, unfinished, uncancelled []string // terms has one entry for each column
 	unknownStatus := false
@@ -94,7 +94,7 @@ func meansSettled(name string) bool {
 }
 
 // settledValues returns the values of a status column that mean published or cancelled, as SQL strings.
-func settledValues(ctx context.Context, conn *pgx.Conn, def *slot.Definition, c *Column) (finished, cancelled []string) {
+func settledValues(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, c *Column) (finished, cancelled []string) {
 	var values []string
 	sql := fmt.Sprintf(statusValuesSQL, pg.QuoteIdent(c.Name), pg.QuoteQualified(def.Schema, def.Name))
 	if !c.is(kindText) || conn.QueryRow(ctx, sql, c.Type).Scan(&values) != nil {
@@ -111,9 +111,9 @@ func settledValues(ctx context.Context, conn *pgx.Conn, def *slot.Definition, c 
 	return finished, cancelled
 }
 
-// SnapshotCondition returns a table's configured snapshot condition as SQL, or "". A *slot.Error means that the
+// SnapshotCondition returns a table's configured snapshot condition as SQL, or "". A *catalog.Error means that the
 // condition does not fit the table.
-func SnapshotCondition(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) (string, error) {
+func SnapshotCondition(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition) (string, error) {
 	condition, err := cfg.SnapshotCondition(def.Schema, def.Name)
 	if condition == nil {
 		return "", err
@@ -123,7 +123,7 @@ func SnapshotCondition(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 			"correct it in postgres.tables, with double quotes around a name in mixed case")
 	}
 	for _, name := range condition.Columns {
-		if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c slot.Column) bool { return c.Name == name }) {
+		if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c catalog.Column) bool { return c.Name == name }) {
 			return "", invalid("there is no column " + pg.QuoteIfNeeded(name))
 		}
 	}

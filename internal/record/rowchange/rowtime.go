@@ -11,7 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // datedAge is the age from which a backfilled row gets its time as a header. Younger rows keep their streamed form.
@@ -20,7 +21,7 @@ const datedAge = 24 * time.Hour
 // Dater adds their rows' time to a backfill's records. Such a record has a new timestamp, so a consumer that has swept
 // the event's id would take it for a new event. The zero value adds nothing.
 type Dater struct {
-	column    slot.TimeColumn
+	column    tablescan.TimeColumn
 	typeOID   uint32                // of the column; 0 if there is none
 	zone      *time.Location        // of values without an offset
 	converter route.HeaderConverter // may be nil
@@ -30,7 +31,7 @@ type Dater struct {
 var unknownZone = time.FixedZone("", int(zone.MaxAhead.Seconds()))
 
 // NewDater returns the Dater of a table.
-func NewDater(table *slot.Definition, column slot.TimeColumn, translator route.Translator) Dater {
+func NewDater(table *catalog.Definition, column tablescan.TimeColumn, translator route.Translator) Dater {
 	if column.Index < 0 {
 		return Dater{}
 	}

@@ -2,11 +2,12 @@ package rowchange
 
 import (
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Fill gives a change the values of a row of its table.
-func Fill(c *decoder.Change, row [][]byte, long *slot.Long) {
+func Fill(c *decoder.Change, row [][]byte, long *tablescan.Long) {
 	c.Long = 0
 	for i, v := range row {
 		to := &c.New[i]
@@ -25,7 +26,7 @@ func Fill(c *decoder.Change, row [][]byte, long *slot.Long) {
 }
 
 // RelationOf describes a table as the stream would.
-func RelationOf(table *slot.Definition) *decoder.Relation {
+func RelationOf(table *catalog.Definition) *decoder.Relation {
 	name := table.PublishedAs()
 	rel := &decoder.Relation{OID: table.OID, Namespace: name.Schema, Name: name.Name}
 	for _, c := range table.Columns {

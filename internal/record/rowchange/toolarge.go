@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // LongRow says of a row that came without its long values what is wrong with it. An update
@@ -44,7 +44,7 @@ func TooLarge(c *decoder.Change, plan route.Plan) *event.Reject {
 		r.Text, r.Fix = fmt.Sprintf("%d bytes exceed the largest supported event size", c.Long), problem.Do("give the event a smaller payload with %q", walpost.Replace).
 			Or("for alternatives, see docs/quarantine.md")
 	}
-	if c.Long >= slot.UnprintedSize {
+	if c.Long >= tablescan.UnprintedSize {
 		r.Text = "PostgreSQL cannot send the row: its text exceeds 1 GB or cannot be converted to UTF-8"
 		r.Fix = problem.If("the payload is the cause", "use %q", walpost.Replace).
 			Else(`otherwise see "Replacing and discarding" in docs/quarantine.md`)

@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // RouteOptions returns the configured routing.
@@ -19,10 +19,10 @@ func RouteOptions(cfg *config.Config) route.Options {
 }
 
 // SlotTables are the configured tables as the catalog names them.
-func SlotTables(configured []config.Table) []slot.Table {
-	list := make([]slot.Table, len(configured))
+func SlotTables(configured []config.Table) []catalog.Table {
+	list := make([]catalog.Table, len(configured))
 	for i, t := range configured {
-		list[i] = slot.Table{Schema: t.Schema, Name: t.Name}
+		list[i] = catalog.Table{Schema: t.Schema, Name: t.Name}
 	}
 	return list
 }
@@ -53,7 +53,7 @@ func EventTable(cfg *config.Config, t config.Table) event.Table {
 func MapperOf(cfg *config.Config, schema, name string) (*event.Mapper, error) {
 	t, ok := cfg.Postgres.Table(schema, name)
 	if !ok {
-		return nil, fmt.Errorf("table %s is not configured", slot.Table{Schema: schema, Name: name})
+		return nil, fmt.Errorf("table %s is not configured", catalog.Table{Schema: schema, Name: name})
 	}
 	return event.NewMapper([]event.Table{EventTable(cfg, t)})
 }
@@ -63,7 +63,7 @@ func Fits(mapper *event.Mapper, router *route.Router) func(*decoder.Relation) er
 	return func(rel *decoder.Relation) error {
 		index, ok := mapper.Lookup(rel.Namespace, rel.Name)
 		if !ok {
-			return fmt.Errorf("table %s is not configured", slot.Table{Schema: rel.Namespace, Name: rel.Name})
+			return fmt.Errorf("table %s is not configured", catalog.Table{Schema: rel.Namespace, Name: rel.Name})
 		}
 		plan, err := mapper.Compile(rel, index)
 		if err != nil {
@@ -75,8 +75,8 @@ func Fits(mapper *event.Mapper, router *route.Router) func(*decoder.Relation) er
 
 // CheckDefinition applies fits to a table in the catalog. If the table lacks only generated columns, the error
 // says so.
-func CheckDefinition(def *slot.Definition, fits func(*decoder.Relation) error, publication string) error {
-	with := func(generated []slot.Column) error {
+func CheckDefinition(def *catalog.Definition, fits func(*decoder.Relation) error, publication string) error {
+	with := func(generated []catalog.Column) error {
 		table := *def
 		table.Columns = slices.Concat(def.Columns, generated)
 		return fits(rowchange.RelationOf(&table))
@@ -95,7 +95,7 @@ func CheckDefinition(def *slot.Definition, fits func(*decoder.Relation) error, p
 
 // CheckOptional refuses a table with an unpublished generated column that its mapping does not require, but would send.
 // A column that the table's entry ignores is left out on purpose.
-func CheckOptional(cfg *config.Config, def *slot.Definition, publication string) error {
+func CheckOptional(cfg *config.Config, def *catalog.Definition, publication string) error {
 	if len(def.Generated) == 0 {
 		return nil
 	}
@@ -113,7 +113,7 @@ func CheckOptional(cfg *config.Config, def *slot.Definition, publication string)
 
 // PlanOf compiles a configured table, including its generated columns. It returns nil on failure, which other
 // checks explain.
-func PlanOf(cfg *config.Config, def *slot.Definition) *event.Plan {
+func PlanOf(cfg *config.Config, def *catalog.Definition) *event.Plan {
 	mapper, err := MapperOf(cfg, def.Schema, def.Name)
 	if err != nil {
 		return nil

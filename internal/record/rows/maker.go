@@ -10,7 +10,8 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 var errNotConfigured = errors.New("not a configured table")
@@ -27,7 +28,7 @@ type Maker struct {
 
 // NewMaker is ConfiguredMaker for a table that the translator may not know, such as one that only the stream's
 // translator has adopted. That table gets the plan that Compile finds.
-func NewMaker(ctx context.Context, translator route.Translator, def *slot.Definition, were map[uint32]slot.Table) (*Maker, error) {
+func NewMaker(ctx context.Context, translator route.Translator, def *catalog.Definition, were map[uint32]catalog.Table) (*Maker, error) {
 	m, _, err := ConfiguredMaker(ctx, translator, def, were)
 	if !errors.Is(err, errNotConfigured) {
 		return m, err
@@ -39,7 +40,7 @@ func NewMaker(ctx context.Context, translator route.Translator, def *slot.Defini
 
 // ConfiguredMaker returns a Maker for a table that is configured under its name or, if it was renamed, under its
 // former name in were. index is the table's position in the translator's list.
-func ConfiguredMaker(ctx context.Context, translator route.Translator, def *slot.Definition, were map[uint32]slot.Table) (_ *Maker, index int, err error) {
+func ConfiguredMaker(ctx context.Context, translator route.Translator, def *catalog.Definition, were map[uint32]catalog.Table) (_ *Maker, index int, err error) {
 	name := cmp.Or(were[def.OID], def.PublishedAs())
 	index, ok := translator.Lookup(name.Schema, name.Name)
 	if !ok {
@@ -50,13 +51,13 @@ func ConfiguredMaker(ctx context.Context, translator route.Translator, def *slot
 	return m, index, err
 }
 
-func insertInto(def *slot.Definition) decoder.Change {
+func insertInto(def *catalog.Definition) decoder.Change {
 	return decoder.Change{Kind: decoder.KindInsert, Relation: rowchange.RelationOf(def), New: make([]decoder.Value, len(def.Columns)), Transaction: &decoder.Transaction{}}
 }
 
 // Record fills rec from a row as slot's readers return it, and reports whether the row is to be published. For a row
 // that makes no valid event, including one that is too large, the error is an *event.Reject.
-func (m *Maker) Record(row [][]byte, long *slot.Long, rec *sink.Record) (publish bool, err error) {
+func (m *Maker) Record(row [][]byte, long *tablescan.Long, rec *sink.Record) (publish bool, err error) {
 	if rowchange.Fill(&m.Change, row, long); long != nil {
 		return false, rowchange.TooLarge(&m.Change, m.Plan)
 	}

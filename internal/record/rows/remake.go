@@ -20,7 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Remaking makes records from the rows stored in quarantine.
@@ -67,7 +67,7 @@ func (r *Remaking) build(ctx context.Context, was *checkpoint.Quarantined) (*sin
 	case c.Long > r.Limit:
 		return nil, false, rowchange.TooLarge(c, nil)
 	case c.Long > 0 && c.Transaction != nil && c.Transaction.XID == 0:
-		if err := r.fromTable(ctx, c, slot.Table{Schema: c.Relation.Namespace, Name: c.Relation.Name}); err != nil {
+		if err := r.fromTable(ctx, c, catalog.Table{Schema: c.Relation.Namespace, Name: c.Relation.Name}); err != nil {
 			return nil, false, err
 		}
 	case c.Long > 0:
@@ -141,7 +141,7 @@ var replaceHint = problem.Do("supply the payload with %q", walpost.ReplacePayloa
 
 // fromTable reads the omitted values of a snapshot row from its table. The stored table name is trusted only if
 // the configuration and the catalog agree: another name could be a view that runs functions with our privileges.
-func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change, table slot.Table) error {
+func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change, table catalog.Table) error {
 	if _, ok := r.Translator.Lookup(table.Schema, table.Name); !ok {
 		return problem.New("the row is only in "+table.String()+", which is not configured", "add the table to the configuration, restart the relay and retry the event")
 	}
@@ -161,7 +161,7 @@ func (r *Remaking) fromTable(ctx context.Context, c *decoder.Change, table slot.
 		return err
 	}
 	defer done()
-	def, err := slot.FindTable(ctx, conn, table)
+	def, err := catalog.FindTable(ctx, conn, table)
 	if err != nil {
 		return err
 	}

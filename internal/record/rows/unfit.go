@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // refit makes the record of a row that was written while its table did not fit the mapping. The row gets the table's
@@ -46,7 +46,7 @@ func (r *Remaking) refit(ctx context.Context, c *decoder.Change) (*sink.Record, 
 }
 
 // presentTable is PresentTable for a stored row, whose table must exist.
-func (r *Remaking) presentTable(ctx context.Context, rel *decoder.Relation) (*slot.Definition, error) {
+func (r *Remaking) presentTable(ctx context.Context, rel *decoder.Relation) (*catalog.Definition, error) {
 	conn, done, err := r.Connect(ctx)
 	if err != nil {
 		return nil, err
@@ -60,15 +60,15 @@ func (r *Remaking) presentTable(ctx context.Context, rel *decoder.Relation) (*sl
 }
 
 // PresentTable returns the table of a relation: the one with its OID, or else the one with its name. It is nil if there is none.
-func PresentTable(ctx context.Context, conn *pgx.Conn, rel *decoder.Relation) (*slot.Definition, error) {
-	name, _, exists, err := slot.Root(ctx, conn, "", rel.OID)
+func PresentTable(ctx context.Context, conn *pgx.Conn, rel *decoder.Relation) (*catalog.Definition, error) {
+	name, _, exists, err := catalog.Root(ctx, conn, "", rel.OID)
 	if err != nil {
 		return nil, err
 	}
 	if !exists {
-		name = slot.Table{Schema: rel.Namespace, Name: rel.Name}
+		name = catalog.Table{Schema: rel.Namespace, Name: rel.Name}
 	}
-	return slot.FindTable(ctx, conn, name)
+	return catalog.FindTable(ctx, conn, name)
 }
 
 // compileStored returns the plan for a stored row, which may be older than the column of a listed header.
@@ -92,7 +92,7 @@ func (r *Remaking) compileStored(ctx context.Context, rel *decoder.Relation) (ro
 func stillUnfit(rel *decoder.Relation, err error) error {
 	reject, ok := errors.AsType[*event.Reject](err)
 	if !ok {
-		reject = &event.Reject{Table: slot.Table{Schema: rel.Namespace, Name: rel.Name}.String(), Text: err.Error(), Fix: problem.RemedyOf(err)}
+		reject = &event.Reject{Table: catalog.Table{Schema: rel.Namespace, Name: rel.Name}.String(), Text: err.Error(), Fix: problem.RemedyOf(err)}
 	}
 	reject.Unfit = true
 	return reject

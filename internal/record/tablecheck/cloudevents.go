@@ -13,11 +13,11 @@ import (
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/event"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // cloudEventsWarnings reports what would make consumers of CloudEvents drop or reject a table's events.
-func cloudEventsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition, plan *event.Plan) (list []*slot.Error) {
+func cloudEventsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition, plan *event.Plan) (list []*catalog.Error) {
 	if !cfg.Records.CloudEvents {
 		return nil
 	}
@@ -32,7 +32,7 @@ func cloudEventsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config
 		}
 	})
 	if !sampled {
-		ambiguous = slices.ContainsFunc(def.Columns, func(c slot.Column) bool {
+		ambiguous = slices.ContainsFunc(def.Columns, func(c catalog.Column) bool {
 			return c.Name == plan.Columns().ID && slices.Contains(numberTypes, cmp.Or(c.BaseOID, c.TypeOID))
 		})
 	}
@@ -50,7 +50,7 @@ func cloudEventsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config
 var numberTypes = []uint32{pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.NumericOID}
 
 // AttributeWarning describes an event.Event's InvalidAttribute.
-func AttributeWarning(table, header string) *slot.Error {
+func AttributeWarning(table, header string) *catalog.Error {
 	return tableProblem(fmt.Sprintf("events of %s have the header %.100q, which is not a valid CloudEvents attribute: SDKs reject such records", table, header),
 		"let the application use only a-z and 0-9 after ce_, as in ce_tenantid")
 }

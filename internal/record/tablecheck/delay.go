@@ -8,11 +8,11 @@ import (
 
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // delayWarnings names the columns by which an earlier relay seems to have delayed events.
-func delayWarnings(ctx context.Context, conn *pgx.Conn, def *slot.Definition) (list []*slot.Error) {
+func delayWarnings(ctx context.Context, conn *pgx.Conn, def *catalog.Definition) (list []*catalog.Error) {
 	columns, possible := mapping.DelayColumns(def)
 	for _, name := range possible {
 		if sampleHas(ctx, conn, def, pg.QuoteIdent(name)+" > now() + interval '1 minute'") {

@@ -11,12 +11,12 @@ import (
 	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/mapping"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TraceWarnings reports a trace context that consumers do not get, with walpost's own mapping or a connector's.
-func TraceWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) []*slot.Error {
-	defs, err := slot.FindTables(ctx, conn, tables)
+func TraceWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) []*catalog.Error {
+	defs, err := catalog.FindTables(ctx, conn, tables)
 	if err != nil || len(defs) == 0 {
 		return nil
 	}
@@ -31,7 +31,7 @@ func TraceWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tabl
 				return nil
 			}
 			if configured == "" && mapping.IsTraceColumn(c.Name) && !slices.Contains(entry.Ignore, c.Name) {
-				return []*slot.Error{tableProblem(fmt.Sprintf("the trace context in column %s of table %s is not decoded, so traces may end at the outbox", c.Name, t),
+				return []*catalog.Error{tableProblem(fmt.Sprintf("the trace context in column %s of table %s is not decoded, so traces may end at the outbox", c.Name, t),
 					"if the column has Java properties rather than a plain traceparent, set records.trace_column: "+config.YAMLText(c.Name))}
 			}
 		}
@@ -39,11 +39,11 @@ func TraceWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tabl
 	if configured == "" {
 		return nil
 	}
-	return []*slot.Error{tableProblem("no outbox table has the trace column "+configured, "correct records.trace_column; the name is case sensitive")}
+	return []*catalog.Error{tableProblem("no outbox table has the trace column "+configured, "correct records.trace_column; the name is case sensitive")}
 }
 
 // headerNotes reports the configured headers that no row of a table can provide.
-func headerNotes(cfg *config.Config, t config.Table, plan *event.Plan) (notes []*slot.Error) {
+func headerNotes(cfg *config.Config, t config.Table, plan *event.Plan) (notes []*catalog.Error) {
 	values := cfg.HeaderValuesOf(t)
 	for i, h := range values {
 		parts, _ := template.ParseValue(h.Value)

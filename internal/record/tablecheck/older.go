@@ -16,16 +16,17 @@ import (
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // olderRowsWarnings reports what the relay's first start would do with rows that an earlier relay has published or cancelled.
-func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) []*slot.Error {
+func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition) []*catalog.Error {
 	if rows.PlanOf(cfg, def) == nil {
 		return nil
 	}
 	condition, err := mapping.SnapshotCondition(ctx, conn, cfg, def)
-	if invalid, ok := errors.AsType[*slot.Error](err); ok {
-		return []*slot.Error{invalid}
+	if invalid, ok := errors.AsType[*catalog.Error](err); ok {
+		return []*catalog.Error{invalid}
 	}
 	if condition != "" && cfg.Source != config.SourcePoll {
 		return conditionWarnings(ctx, conn, def, condition)
@@ -60,13 +61,13 @@ func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 		hint = "let the old relay publish the waiting rows, and then start with --snapshot none"
 	}
 	text := fmt.Sprintf("another relay seems to track the rows of table %s%s: %s", def.Table, evidence, effect)
-	return []*slot.Error{tableProblem(text, hint)}
+	return []*catalog.Error{tableProblem(text, hint)}
 }
 
 // mayHaveMarkedRows reports whether a table has rows, and updates that may be another relay's marks. A table that
 // cannot be read is assumed to have rows.
-func mayHaveMarkedRows(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) (found bool) {
-	counts, _ := CountUpdates(ctx, conn, cfg, []slot.Table{def.Table})
+func mayHaveMarkedRows(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition) (found bool) {
+	counts, _ := CountUpdates(ctx, conn, cfg, []catalog.Table{def.Table})
 	if len(counts) == 0 || MarkedByPolling(ctx, conn, def.String()) {
 		return false
 	}
@@ -75,7 +76,7 @@ func mayHaveMarkedRows(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 }
 
 // conditionWarnings reports that a snapshot condition excludes rows, and that it includes rows which seem to be settled.
-func conditionWarnings(ctx context.Context, conn *pgx.Conn, def *slot.Definition, condition string) (list []*slot.Error) {
+func conditionWarnings(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, condition string) (list []*catalog.Error) {
 	if sampleHas(ctx, conn, def, condition+" is not true") {
 		list = append(list, tableProblem(
 			fmt.Sprintf("of the older rows of table %s, --snapshot initial publishes only those that meet its snapshot_condition %s", def.Table, condition),
@@ -94,13 +95,13 @@ func conditionWarnings(ctx context.Context, conn *pgx.Conn, def *slot.Definition
 const settledRowSQL = `select exists (select from (select %s and not (%s) as settled from %s limit 1000000) t where settled)`
 
 // hasSettledRow reports whether a selected row is not waiting. It is false if the table cannot be read.
-func hasSettledRow(ctx context.Context, conn *pgx.Conn, def *slot.Definition, selected, waiting string) (found bool) {
+func hasSettledRow(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, selected, waiting string) (found bool) {
 	name := pg.QuoteQualified(def.Schema, def.Name)
 	return pg.MayRead(ctx, conn, name) == nil && conn.QueryRow(ctx, fmt.Sprintf(settledRowSQL, selected, waiting, name)).Scan(&found) == nil && found
 }
 
 // CheckSnapshotConditions returns the error of an invalid snapshot_condition if the relay's next start takes a snapshot.
-func CheckSnapshotConditions(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) error {
+func CheckSnapshotConditions(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) error {
 	wanted := cfg.Postgres.Snapshot == config.SnapshotInitial
 	if cfg.Origin("postgres.snapshot") == "default" {
 		wanted, _ = checkpoint.Owed(ctx, conn, cfg.Postgres.Slot) // other checks report an unreadable checkpoint
@@ -108,7 +109,7 @@ func CheckSnapshotConditions(ctx context.Context, conn *pgx.Conn, cfg *config.Co
 	if !wanted {
 		return nil
 	}
-	defs, err := slot.FindTables(ctx, conn, tables)
+	defs, err := catalog.FindTables(ctx, conn, tables)
 	for _, t := range tables {
 		if def := defs[t]; def != nil {
 			if _, err := mapping.SnapshotCondition(ctx, conn, cfg, def); err != nil && olderRowsAreOpen(ctx, conn, cfg, def) {
@@ -120,7 +121,7 @@ func CheckSnapshotConditions(ctx context.Context, conn *pgx.Conn, cfg *config.Co
 }
 
 // olderRowsAreOpen reports whether the relay may still publish the rows from before its slot or cursor.
-func olderRowsAreOpen(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) bool {
+func olderRowsAreOpen(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition) bool {
 	if cfg.Source == config.SourcePoll {
 		cursors, _ := checkpoint.PollersOf(ctx, conn, def.String())
 		return !slices.ContainsFunc(cursors, func(c checkpoint.Polled) bool { return c.Used })

@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const usualColumns = "id uuid, aggregatetype text, aggregateid text, type text, payload jsonb"
@@ -36,11 +36,11 @@ func TestUnsentIndexes(t *testing.T) {
 		{index: "unique index on %s (aggregateid) where order_status = 'PAID'"},
 		{index: "unique index on %s (aggregateid) where sent_at is not null"},
 	} {
-		table := slot.Table{Schema: "public", Name: fmt.Sprint("t", i)}
+		table := catalog.Table{Schema: "public", Name: fmt.Sprint("t", i)}
 		testkit.Exec(t, dsn, "create table "+table.Name+" ("+usualColumns+", aggregate_version int, sent_at timestamptz, status text, order_status text, processed bool)",
 			"create "+fmt.Sprintf(c.index, table.Name))
 		cfg := &config.Config{Source: c.source, Postgres: config.Postgres{Slot: slotName, MarkColumn: c.marks}}
-		if err := CheckUnsentIndexes(t.Context(), conn, cfg, []slot.Table{table}); errors.Is(err, slot.ErrTable) != c.refused {
+		if err := CheckUnsentIndexes(t.Context(), conn, cfg, []catalog.Table{table}); errors.Is(err, catalog.ErrTable) != c.refused {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
@@ -48,11 +48,11 @@ func TestUnsentIndexes(t *testing.T) {
 	_, err := conn.Exec(t.Context(), "select pg_create_physical_replication_slot($1, false, true)", slotName)
 	must.OK(t, err)
 	cfg := &config.Config{Postgres: config.Postgres{Slot: slotName}}
-	first := []slot.Table{{Schema: "public", Name: "t0"}}
+	first := []catalog.Table{{Schema: "public", Name: "t0"}}
 	if err, warnings := CheckUnsentIndexes(t.Context(), conn, cfg, first), UnsentIndexWarnings(t.Context(), conn, cfg, first); err != nil || len(warnings) != 1 {
 		t.Errorf("with a slot: %v, and the warnings %v", err, warnings)
 	}
-	several := []slot.Table{{Schema: "public", Name: "t6"}, {Schema: "public", Name: "missing"}, {Schema: "public", Name: "t1"}}
+	several := []catalog.Table{{Schema: "public", Name: "t6"}, {Schema: "public", Name: "missing"}, {Schema: "public", Name: "t1"}}
 	if warnings := UnsentIndexWarnings(t.Context(), conn, cfg, several); len(warnings) != 1 || !strings.Contains(warnings[0].Text, "table public.t1 ") {
 		t.Errorf("of several tables: %v", warnings)
 	}
@@ -83,7 +83,7 @@ func TestGeneratedOptionalColumns(t *testing.T) {
 		if c.ignored {
 			table.Ignore = []string{c.column}
 		}
-		def, err := slot.FindTable(t.Context(), conn, slot.Table{Schema: table.Schema, Name: table.Name})
+		def, err := catalog.FindTable(t.Context(), conn, catalog.Table{Schema: table.Schema, Name: table.Name})
 		must.OK(t, err)
 		cfg := &config.Config{Topic: "events", Postgres: config.Postgres{Tables: []config.Table{table}}}
 		if err := tables.Own(cfg).CheckTable(def); (err != nil) != c.refused {
@@ -97,7 +97,7 @@ func TestDeletionWarnings(t *testing.T) {
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	testkit.Exec(t, dsn, "create table t (n int)", "insert into t values (1)")
 	conn := testkit.Connect(t, dsn)
-	def, err := slot.FindTable(t.Context(), conn, slot.Table{Schema: "public", Name: "t"})
+	def, err := catalog.FindTable(t.Context(), conn, catalog.Table{Schema: "public", Name: "t"})
 	must.OK(t, err)
 	warns := func(cfg config.Config) bool { return len(deletionWarnings(t.Context(), conn, &cfg, def)) > 0 }
 	polling := config.Config{Source: config.SourcePoll}

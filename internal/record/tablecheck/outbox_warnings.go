@@ -9,14 +9,14 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/mapping"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Warnings lists what works but is probably not intended in walpost's own mapping of the outbox tables. These
 // are no errors: not every consumer reads ids and headers.
-func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (list []*slot.Error) {
+func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (list []*catalog.Error) {
 	warn := func(text, hint string) {
-		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, HintText: hint})
+		list = append(list, &catalog.Error{Kind: catalog.ErrTable, Text: text, HintText: hint})
 	}
 	warned := make(map[string]bool)
 	hasOldRelay := false
@@ -25,7 +25,7 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 	for _, def := range defs {
 		first := len(list)
 		t, _ := cfg.Postgres.Table(def.Schema, def.Name)
-		var older []*slot.Error
+		var older []*catalog.Error
 		if hasOpenRows {
 			older = olderRowsWarnings(ctx, conn, cfg, def)
 		}
@@ -48,8 +48,8 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 
 // OncePerEntry removes the warnings about a table that were given for another table of the same pattern, and adds the rest
 // to warned.
-func OncePerEntry(warned map[string]bool, t config.Table, warnings []*slot.Error) []*slot.Error {
-	return slices.DeleteFunc(warnings, func(w *slot.Error) bool {
+func OncePerEntry(warned map[string]bool, t config.Table, warnings []*catalog.Error) []*catalog.Error {
+	return slices.DeleteFunc(warnings, func(w *catalog.Error) bool {
 		key := strings.ReplaceAll(w.Text, t.String(), t.EntryName())
 		repeated := warned[key]
 		warned[key] = true

@@ -12,24 +12,24 @@ import (
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // ProposeMapping returns a walpost.yaml under which every configured table is an outbox. Tables that are one already keep
 // their mapping. The topic template stays, too, if it works and was chosen or serves such a table.
-func ProposeMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config, names []slot.Table) (_ string, err error) {
+func ProposeMapping(ctx context.Context, conn *pgx.Conn, cfg *config.Config, names []catalog.Table) (_ string, err error) {
 	check := tables.Own(cfg).CheckTable
 	proposed := *cfg
 	proposed.Postgres.Tables = nil
 	var proposals []*mapping.Proposal
-	var defs []*slot.Definition
+	var defs []*catalog.Definition
 	keepTopic := cfg.Origin("topic") != "default"
 	for _, name := range names {
 		t, _ := cfg.Postgres.Table(name.Schema, name.Name)
 		if slices.ContainsFunc(proposed.Postgres.Tables, func(first config.Table) bool { return t.MatchedBy != nil && first.MatchedBy == t.MatchedBy }) {
 			continue // a pattern gets the mapping of its first table
 		}
-		def, err := slot.FindTable(ctx, conn, name)
+		def, err := catalog.FindTable(ctx, conn, name)
 		if err != nil {
 			return "", err
 		}
@@ -88,7 +88,7 @@ func fitToRows(ctx context.Context, conn *pgx.Conn, cfg *config.Config, topic ma
 }
 
 // publishable checks that the tables fit the configuration, and give what its topic template needs.
-func publishable(cfg *config.Config, defs []*slot.Definition) error {
+func publishable(cfg *config.Config, defs []*catalog.Definition) error {
 	check := tables.Own(cfg).CheckTable
 	for _, def := range defs {
 		if err := def.Check(check); err != nil {

@@ -9,17 +9,17 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // RetentionWarnings names the tables from which cleanup would refuse to delete although retention.published is set.
 // It also reports a retention.time_zone that is missing or unknown to the server. Checks that fail to run are skipped.
-func RetentionWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (list []*slot.Error) {
+func RetentionWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (list []*catalog.Error) {
 	if name := cfg.Retention.TimeZone; name != "" {
 		_, err := conn.Exec(ctx, "select now() at time zone $1::text", name)
 		if pg.SQLState(err) == pgerrcode.InvalidParameterValue {
-			list = append(list, &slot.Error{
-				Kind:     slot.ErrServer,
+			list = append(list, &catalog.Error{
+				Kind:     catalog.ErrServer,
 				Text:     "PostgreSQL does not know retention.time_zone " + name + ", so cleanup and commands that read the rows' times fail",
 				HintText: "choose a name from pg_timezone_names",
 			})
@@ -30,8 +30,8 @@ func RetentionWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 	}
 	for _, def := range readableTables(ctx, conn, tables) {
 		if unknown, _ := mapping.UnknownZone(ctx, conn, cfg, def); unknown != nil {
-			list = append(list, &slot.Error{
-				Kind: slot.ErrTable, Fix: unknown.Remedy(),
+			list = append(list, &catalog.Error{
+				Kind: catalog.ErrTable, Fix: unknown.Remedy(),
 				Text: unknown.Error() + ", so commands refuse ranges of time, and cleanup adds 12 hours to the retention",
 			})
 		}
@@ -42,7 +42,7 @@ func RetentionWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 		_, noTime, _ := mapping.RetentionTime(ctx, conn, cfg, def)
 		for _, refused := range []*pg.Error{noCondition, noTime} {
 			if refused != nil {
-				list = append(list, &slot.Error{Kind: slot.ErrTable, Text: "no row of " + def.String() + " can be deleted: " + refused.Text, Fix: refused.Remedy()})
+				list = append(list, &catalog.Error{Kind: catalog.ErrTable, Text: "no row of " + def.String() + " can be deleted: " + refused.Text, Fix: refused.Remedy()})
 			}
 		}
 	}

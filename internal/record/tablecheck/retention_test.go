@@ -5,7 +5,7 @@ import (
 
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -37,7 +37,7 @@ func TestZoneMissing(t *testing.T) {
 		{"zoned", config.Retention{}, 0},
 		{"zoned", config.Retention{TimeColumn: "due"}, 1},
 	} {
-		got := RetentionWarnings(t.Context(), conn, &config.Config{Retention: tt.retention}, []slot.Table{{Schema: "public", Name: tt.table}})
+		got := RetentionWarnings(t.Context(), conn, &config.Config{Retention: tt.retention}, []catalog.Table{{Schema: "public", Name: tt.table}})
 		if len(got) != tt.warnings {
 			t.Errorf("%+v: got %v", tt, got)
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Bounds of a sample, so that it is quick on any outbox.
@@ -24,7 +24,7 @@ select coalesce(sum(pg_relation_size(relid)), 0)::float8 / current_setting('bloc
   from (select relid from pg_partition_tree($1::oid::regclass) union select $1::oid::regclass) t`
 
 // sampleOf returns the FROM item that reads a sample of a table.
-func sampleOf(ctx context.Context, conn *pgx.Conn, def *slot.Definition) (string, error) {
+func sampleOf(ctx context.Context, conn *pgx.Conn, def *catalog.Definition) (string, error) {
 	name := pg.QuoteQualified(def.Schema, def.Name)
 	if err := pg.MayRead(ctx, conn, name); err != nil {
 		return "", err
@@ -35,13 +35,13 @@ func sampleOf(ctx context.Context, conn *pgx.Conn, def *slot.Definition) (string
 }
 
 // sampleHas reports whether a sampled row meets a condition. It is false if the table cannot be read.
-func sampleHas(ctx context.Context, conn *pgx.Conn, def *slot.Definition, condition string) (found bool) {
+func sampleHas(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, condition string) (found bool) {
 	from, err := sampleOf(ctx, conn, def)
 	return err == nil && conn.QueryRow(ctx, "select exists (select from "+from+" where "+condition+")").Scan(&found) == nil && found
 }
 
 // SampleRows reads the columns of rel from a sample of a table's rows, and passes each row on as an insert.
-func SampleRows(ctx context.Context, conn *pgx.Conn, def *slot.Definition, rel *decoder.Relation, each func(*decoder.Change)) error {
+func SampleRows(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, rel *decoder.Relation, each func(*decoder.Change)) error {
 	from, err := sampleOf(ctx, conn, def)
 	if err != nil {
 		return err

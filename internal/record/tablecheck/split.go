@@ -12,18 +12,18 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const splitHint = "route by aggregate type; or, if consumers need no order, use IgnoreVersions, and call receive_record without aggregate_version"
 
 // splitWarnings reports a routing that spreads the events of an aggregate over topics. sampled is the result of
 // route.Sample.Split.
-func splitWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table, sampled string) []*slot.Error {
+func splitWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table, sampled string) []*catalog.Error {
 	if sampled == "" && (!routesByEventType(cfg) || !hasAggregates(ctx, conn, cfg, tables)) {
 		return nil
 	}
-	return []*slot.Error{tableProblem(fmt.Sprintf("an aggregate's events lose their order across topics (%s): "+
+	return []*catalog.Error{tableProblem(fmt.Sprintf("an aggregate's events lose their order across topics (%s): "+
 		"consumers that check versions skip some as stale, or wait for others", cmp.Or(sampled, "the topic template depends on the event type")), splitHint)}
 }
 
@@ -36,8 +36,8 @@ func routesByEventType(cfg *config.Config) bool {
 }
 
 // hasAggregates reports whether several events can have the same key.
-func hasAggregates(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) bool {
-	defs, _ := slot.FindTables(ctx, conn, tables)
+func hasAggregates(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) bool {
+	defs, _ := catalog.FindTables(ctx, conn, tables)
 	for _, def := range defs {
 		if def == nil {
 			continue

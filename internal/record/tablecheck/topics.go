@@ -16,19 +16,19 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TopicReport describes where a sample of the outbox rows would be published.
 type TopicReport struct {
 	Topics   []string
-	Routes   string      // the values with their topics; empty if no row has one
-	Illegal  *slot.Error // names the values that give no legal topic; nil if there are none
-	Warnings []*slot.Error
+	Routes   string         // the values with their topics; empty if no row has one
+	Illegal  *catalog.Error // names the values that give no legal topic; nil if there are none
+	Warnings []*catalog.Error
 }
 
 // ReviewTopics routes a sample of the configured tables with walpost's own topic template.
-func ReviewTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (report TopicReport, err error) {
+func ReviewTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (report TopicReport, err error) {
 	sample, err := sampleTopics(ctx, conn, cfg, tables)
 	if err != nil {
 		return TopicReport{Warnings: splitWarnings(ctx, conn, cfg, tables, "")}, err
@@ -60,8 +60,8 @@ func ReviewTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config, table
 	return report, nil
 }
 
-func tableProblem(text, hint string) *slot.Error {
-	return &slot.Error{Kind: slot.ErrTable, Text: text, HintText: hint}
+func tableProblem(text, hint string) *catalog.Error {
+	return &catalog.Error{Kind: catalog.ErrTable, Text: text, HintText: hint}
 }
 
 func fixHint(cfg *config.Config, sample *route.Sample) string {
@@ -78,12 +78,12 @@ func fixHint(cfg *config.Config, sample *route.Sample) string {
 	return hint
 }
 
-func sampleTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (*route.Sample, error) {
+func sampleTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (*route.Sample, error) {
 	sample, err := route.NewSample(rows.RouteOptions(cfg))
 	if err != nil || !strings.Contains(cfg.Topic, "<") {
 		return sample, err
 	}
-	defs, err := slot.FindTables(ctx, conn, tables)
+	defs, err := catalog.FindTables(ctx, conn, tables)
 	if err != nil {
 		return nil, err
 	}

@@ -11,11 +11,12 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // UnsentIndexWarnings reports the unique indexes that admit one unsent row for each key. It skips a table whose catalog
 // cannot be read, which other checks report.
-func UnsentIndexWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (list []*slot.Error) {
+func UnsentIndexWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (list []*catalog.Error) {
 	indexes, _ := mapping.UnsentIndexes(ctx, conn, readableTables(ctx, conn, tables), cfg.Postgres.MarkColumn)
 	for _, index := range indexes {
 		list = append(list, tableProblem(
@@ -28,7 +29,7 @@ func UnsentIndexWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config
 }
 
 // CheckUnsentIndexes returns the first of UnsentIndexWarnings as an error, unless the slot or cursor exists.
-func CheckUnsentIndexes(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) error {
+func CheckUnsentIndexes(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) error {
 	if found := UnsentIndexWarnings(ctx, conn, cfg, tables); len(found) > 0 && lacksSource(ctx, conn, cfg, tables) {
 		return found[0]
 	}
@@ -36,7 +37,7 @@ func CheckUnsentIndexes(ctx context.Context, conn *pgx.Conn, cfg *config.Config,
 }
 
 // lacksSource reports whether the slot or cursor is known not to exist.
-func lacksSource(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) bool {
+func lacksSource(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) bool {
 	if cfg.Source == config.SourcePoll {
 		cursors, err := checkpoint.PollersOf(ctx, conn, tables[0].String())
 		return err == nil && len(cursors) == 0

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // updatesSQL counts the updated rows of tables and their partitions, except for walpost's append-only tables. Unlike
@@ -29,14 +29,14 @@ select nspname::text, relname::text, sum(pg_stat_get_tuples_updated(oid))::bigin
   from tree group by 1, 2 having sum(pg_stat_get_tuples_updated(oid)) > 0`
 
 // CountUpdates returns the number of row updates by table, for the tables whose statistics show any.
-func CountUpdates(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []slot.Table) (map[string]int64, error) {
+func CountUpdates(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (map[string]int64, error) {
 	if cfg.Source == config.SourcePoll {
 		return nil, nil // polling reads the committed row
 	}
-	schemas, names := slot.SplitTables(tables)
+	schemas, names := catalog.SplitTables(tables)
 	counts := make(map[string]int64)
 	_, err := pg.Inquire(ctx, conn, updatesSQL, func(sql string) error {
-		var t slot.Table
+		var t catalog.Table
 		var count int64
 		found, _ := conn.Query(ctx, sql, schemas, names) // ForEachRow returns the error
 		_, err := pgx.ForEachRow(found, []any{&t.Schema, &t.Name, &count}, func() error {
@@ -50,7 +50,7 @@ func CountUpdates(ctx context.Context, conn *pgx.Conn, cfg *config.Config, table
 
 // UpdateWarning names the tables in a result of CountUpdates, except those in which a polling relay marks rows. It
 // returns nil if none is left.
-func UpdateWarning(ctx context.Context, conn *pgx.Conn, counts map[string]int64) *slot.Error {
+func UpdateWarning(ctx context.Context, conn *pgx.Conn, counts map[string]int64) *catalog.Error {
 	tables := slices.DeleteFunc(slices.Sorted(maps.Keys(counts)), func(table string) bool { return MarkedByPolling(ctx, conn, table) })
 	if len(tables) == 0 {
 		return nil

@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -27,8 +27,8 @@ const (
 )
 
 // readableTables returns the definitions of the tables that exist and pass pg.MayRead, in the given order. Other checks report the rest.
-func readableTables(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (list []*slot.Definition) {
-	defs, _ := slot.DescribeTables(ctx, conn, tables)
+func readableTables(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) (list []*catalog.Definition) {
+	defs, _ := catalog.DescribeTables(ctx, conn, tables)
 	for _, t := range tables {
 		if defs[t] != nil && pg.MayRead(ctx, conn, pg.QuoteQualified(t.Schema, t.Name)) == nil {
 			list = append(list, defs[t])
@@ -38,7 +38,7 @@ func readableTables(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (l
 }
 
 // uniquenessOf returns what a table's indexes say about a column.
-func uniquenessOf(ctx context.Context, conn *pgx.Conn, def *slot.Definition, column string) (pg.Uniqueness, error) {
+func uniquenessOf(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, column string) (pg.Uniqueness, error) {
 	list, err := pg.FindUniqueness(ctx, conn, []uint32{def.OID}, []string{column})
 	if err != nil {
 		return pg.Uniqueness{}, err
@@ -48,15 +48,15 @@ func uniquenessOf(ctx context.Context, conn *pgx.Conn, def *slot.Definition, col
 
 // IDWarnings returns a warning for each table whose event ids have no unique index. It suits a connector, for which
 // MappingWarnings does not run.
-func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (list []*slot.Error) {
+func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (list []*catalog.Error) {
 	byName, err := outbox.IDsOf(ctx, conn)
 	if err != nil || outbox.NoID {
 		return nil
 	}
 	for _, table := range outbox.Adopted() {
 		if ids, exists := byName[table]; exists && !ids.Indexed {
-			list = append(list, &slot.Error{
-				Kind: slot.ErrTable, Text: fmt.Sprintf("the event id of table %s has no unique index: %s", table, copiesAreSent),
+			list = append(list, &catalog.Error{
+				Kind: catalog.ErrTable, Text: fmt.Sprintf("the event id of table %s has no unique index: %s", table, copiesAreSent),
 				HintText: "if each event has its own id, create a unique index on that column and any partition key",
 			})
 		}
@@ -65,17 +65,17 @@ func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (lis
 }
 
 // idIsKey is the error for a table whose events have the id of their aggregate.
-func idIsKey(def *slot.Definition, id string) *slot.Error {
-	return &slot.Error{
-		Kind:     slot.ErrTable,
+func idIsKey(def *catalog.Definition, id string) *catalog.Error {
+	return &catalog.Error{
+		Kind:     catalog.ErrTable,
 		Text:     fmt.Sprintf("table %s: column %s is both the event's id and the aggregate's id, and no index proves it unique: %s", def.Table, id, idsAreRepeats),
 		HintText: "map id to a column that is different for each event; if this column is unique, give it a unique index",
 	}
 }
 
 // CheckIDs refuses one column as the id of both the event and its aggregate, unless it has a unique index.
-func CheckIDs(cfg *config.Config) func(context.Context, *pgx.Conn, *slot.Definition) error {
-	return func(ctx context.Context, conn *pgx.Conn, def *slot.Definition) error {
+func CheckIDs(cfg *config.Config) func(context.Context, *pgx.Conn, *catalog.Definition) error {
+	return func(ctx context.Context, conn *pgx.Conn, def *catalog.Definition) error {
 		plan := rows.PlanOf(cfg, def)
 		if plan == nil {
 			return nil
@@ -97,13 +97,13 @@ func CheckIDs(cfg *config.Config) func(context.Context, *pgx.Conn, *slot.Definit
 
 // MappingWarnings returns the problems of a table that the relay can publish, but whose events would be
 // quarantined or misread by consumers. Checks that fail to run are skipped.
-func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *slot.Definition) (list []*slot.Error) {
+func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition) (list []*catalog.Error) {
 	plan := rows.PlanOf(cfg, def)
 	if plan == nil {
 		return nil
 	}
 	warn := func(text string, hint *problem.Remedy) {
-		list = append(list, &slot.Error{Kind: slot.ErrTable, Text: text, Fix: hint})
+		list = append(list, &catalog.Error{Kind: catalog.ErrTable, Text: text, Fix: hint})
 	}
 	id, key := plan.Columns().ID, plan.Columns().AggregateID
 	unique, err := uniquenessOf(ctx, conn, def, id)
@@ -142,7 +142,7 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 }
 
 // KeyWarnings returns a warning for each table in which a connector's key column is unique.
-func KeyWarnings(ctx context.Context, conn *pgx.Conn, tables []slot.Table, key string) (list []*slot.Error) {
+func KeyWarnings(ctx context.Context, conn *pgx.Conn, tables []catalog.Table, key string) (list []*catalog.Error) {
 	for _, def := range readableTables(ctx, conn, tables) {
 		if unique := mapping.UniqueKey(ctx, conn, def, key); unique != nil {
 			list = append(list, unique)
@@ -152,10 +152,10 @@ func KeyWarnings(ctx context.Context, conn *pgx.Conn, tables []slot.Table, key s
 }
 
 // topicWarnings returns what the topic template needs and a table does not provide.
-func topicWarnings(cfg *config.Config, def *slot.Definition, plan *event.Plan) (list []*slot.Error) {
+func topicWarnings(cfg *config.Config, def *catalog.Definition, plan *event.Plan) (list []*catalog.Error) {
 	warn := func(what, cure string) {
-		list = append(list, &slot.Error{
-			Kind:     slot.ErrTable,
+		list = append(list, &catalog.Error{
+			Kind:     catalog.ErrTable,
 			Text:     fmt.Sprintf("table %s provides no %s, which the topic template needs: none of its events can be published", def.Table, what),
 			HintText: "correct the topic template, or " + cure + " of the table in the configuration",
 		})
@@ -174,7 +174,7 @@ func topicWarnings(cfg *config.Config, def *slot.Definition, plan *event.Plan) (
 }
 
 // hasOtherIDs reports whether the event ids are not UUIDs, judging by the column's type or by a sample of rows.
-func hasOtherIDs(ctx context.Context, conn *pgx.Conn, def *slot.Definition, id string) bool {
+func hasOtherIDs(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, id string) bool {
 	for _, c := range def.Columns {
 		if c.Name == id && slices.Contains([]string{"uuid", "smallint", "integer", "bigint"}, c.Type) {
 			return c.Type != "uuid"
@@ -198,7 +198,7 @@ func meantHeader(name string) string {
 }
 
 // Notes returns what the records of a configured table lack.
-func Notes(cfg *config.Config, def *slot.Definition) []*slot.Error {
+func Notes(cfg *config.Config, def *catalog.Definition) []*catalog.Error {
 	published := *def
 	published.Generated = nil
 	plan := rows.PlanOf(cfg, &published)

@@ -9,21 +9,21 @@ import (
 
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Beyond is what a connector asks for beyond the outbox. Only the stream delivers it: no snapshot or backfill does.
 type Beyond struct {
-	Tables     []slot.Table // their changes are published unrouted; heartbeat and signal tables do not count
-	InSnapshot []slot.Table // those of Tables whose rows Debezium's snapshot publishes
-	Messages   bool         // message.prefix.include.list selects logical messages
+	Tables     []catalog.Table // their changes are published unrouted; heartbeat and signal tables do not count
+	InSnapshot []catalog.Table // those of Tables whose rows Debezium's snapshot publishes
+	Messages   bool            // message.prefix.include.list selects logical messages
 }
 
 // String names those records, and is empty if the connector asks only for the outbox.
 func (b Beyond) String() string {
 	var parts []string
 	if len(b.Tables) > 0 {
-		parts = append(parts, "changes to "+words.FirstNames(slot.TableNames(b.Tables)))
+		parts = append(parts, "changes to "+words.FirstNames(catalog.TableNames(b.Tables)))
 	}
 	if b.Messages {
 		parts = append(parts, "logical messages")
@@ -32,8 +32,8 @@ func (b Beyond) String() string {
 }
 
 // CheckSnapshot returns an error if a snapshot of the outbox tables would omit rows that the connector asks for.
-func (b Beyond) CheckSnapshot(ctx context.Context, conn *pgx.Conn, outbox []slot.Table) error {
-	var omitted []slot.Table
+func (b Beyond) CheckSnapshot(ctx context.Context, conn *pgx.Conn, outbox []catalog.Table) error {
+	var omitted []catalog.Table
 	for _, table := range b.InSnapshot {
 		found, err := mayHaveRows(ctx, conn, table)
 		if err != nil {
@@ -46,16 +46,16 @@ func (b Beyond) CheckSnapshot(ctx context.Context, conn *pgx.Conn, outbox []slot
 	if len(omitted) == 0 {
 		return nil
 	}
-	return &slot.Error{
-		Kind: slot.ErrUnfit,
-		Text: "the connector's snapshot includes the rows of " + words.FirstNames(slot.TableNames(omitted)) + ", but walpost's snapshot reads only outbox tables",
+	return &catalog.Error{
+		Kind: catalog.ErrUnfit,
+		Text: "the connector's snapshot includes the rows of " + words.FirstNames(catalog.TableNames(omitted)) + ", but walpost's snapshot reads only outbox tables",
 		HintText: "if consumers need these rows, let Debezium finish its snapshot before walpost takes over; " +
-			"otherwise set snapshot.include.collection.list to the outbox tables (" + words.FirstNames(slot.TableNames(outbox)) + ")",
+			"otherwise set snapshot.include.collection.list to the outbox tables (" + words.FirstNames(catalog.TableNames(outbox)) + ")",
 	}
 }
 
 // mayHaveRows reports whether a table has rows, or the role cannot see that it has none.
-func mayHaveRows(ctx context.Context, conn *pgx.Conn, table slot.Table) (found bool, err error) {
+func mayHaveRows(ctx context.Context, conn *pgx.Conn, table catalog.Table) (found bool, err error) {
 	name := pg.QuoteQualified(table.Schema, table.Name)
 	err = conn.QueryRow(ctx, "select row_security_active($1::text) or exists (select from "+name+")", name).Scan(&found)
 	switch {

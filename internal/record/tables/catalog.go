@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // table is what the catalog shows of a selected table.
@@ -23,7 +23,7 @@ type table struct {
 
 // layout is a row of layoutsSQL. It changes with everything that Mapping.Fits depends on.
 type layout struct {
-	slot.Table
+	catalog.Table
 	OID     uint32
 	Logged  bool
 	Columns int64 // a hash of their names and types
@@ -39,8 +39,8 @@ select t.schema, t.name, c.oid, c.relpersistence = 'p',
                       where relname = t.name::name and relnamespace = (select oid from pg_namespace where nspname = t.schema::name) limit 1) c
  order by t.place`
 
-func readLayouts(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]layout, error) {
-	schemas, names := slot.SplitTables(tables)
+func readLayouts(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) ([]layout, error) {
+	schemas, names := catalog.SplitTables(tables)
 	rows, _ := conn.Query(ctx, layoutsSQL, schemas, names)
 	layouts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[layout])
 	if err != nil {
@@ -52,13 +52,13 @@ func readLayouts(ctx context.Context, conn *pgx.Conn, tables []slot.Table) ([]la
 // inspect returns the facts of the tables that still exist. A table that is dropped between two queries seems to lack its
 // columns or its entry in the publication, so a fault counts only if the table is unchanged afterwards. One transaction
 // would not do: PostgreSQL's catalog functions ignore its snapshot.
-func (o *Outbox) inspect(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found) ([]table, error) {
+func (o *Outbox) inspect(ctx context.Context, conn *pgx.Conn, p *catalog.Publication, found Found) ([]table, error) {
 	for {
 		tables, err := o.readFacts(ctx, conn, p, found)
 		if err != nil {
 			return nil, err
 		}
-		var faulty []slot.Table
+		var faulty []catalog.Table
 		var before []layout
 		for _, t := range tables {
 			if !t.published || t.unfit != nil {
@@ -77,9 +77,9 @@ func (o *Outbox) inspect(ctx context.Context, conn *pgx.Conn, p *slot.Publicatio
 }
 
 // readFacts is one attempt of inspect. Its number of queries grows only if a table cannot be added to the publication.
-func (o *Outbox) readFacts(ctx context.Context, conn *pgx.Conn, p *slot.Publication, found Found) ([]table, error) {
+func (o *Outbox) readFacts(ctx context.Context, conn *pgx.Conn, p *catalog.Publication, found Found) ([]table, error) {
 	outbox := setOf(found.Outbox)
-	all := slices.Concat(found.Outbox, slices.DeleteFunc(slices.Clone(found.Others), func(t slot.Table) bool { return outbox[t] }))
+	all := slices.Concat(found.Outbox, slices.DeleteFunc(slices.Clone(found.Others), func(t catalog.Table) bool { return outbox[t] }))
 	layouts, err := readLayouts(ctx, conn, all)
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (o *Outbox) readFacts(ctx context.Context, conn *pgx.Conn, p *slot.Publicat
 	lacks := setOf(lacking)
 	allWritable := checkWritable(ctx, conn, p, lacking) == nil
 	// Only outbox tables are ever read.
-	refused, err := Refusals(ctx, conn, slices.DeleteFunc(lacking, func(t slot.Table) bool { return !outbox[t] }), false)
+	refused, err := Refusals(ctx, conn, slices.DeleteFunc(lacking, func(t catalog.Table) bool { return !outbox[t] }), false)
 	if err != nil {
 		return nil, err
 	}
@@ -107,9 +107,9 @@ func (o *Outbox) readFacts(ctx context.Context, conn *pgx.Conn, p *slot.Publicat
 		if t.refused = refused[t.Table] != nil; t.refused {
 			t.obstacle = refused[t.Table]
 		} else if lacks[t.Table] && !allWritable {
-			t.obstacle = checkWritable(ctx, conn, p, []slot.Table{t.Table})
+			t.obstacle = checkWritable(ctx, conn, p, []catalog.Table{t.Table})
 		}
-		if _, definite := errors.AsType[*slot.Error](t.obstacle); t.obstacle != nil && !definite {
+		if _, definite := errors.AsType[*catalog.Error](t.obstacle); t.obstacle != nil && !definite {
 			return nil, t.obstacle
 		}
 		tables[i] = t
@@ -118,9 +118,9 @@ func (o *Outbox) readFacts(ctx context.Context, conn *pgx.Conn, p *slot.Publicat
 }
 
 // findUnfit is CheckTables for the tables that have not passed with their present layout.
-func (o *Outbox) findUnfit(ctx context.Context, conn *pgx.Conn, layouts []layout) (map[slot.Table]error, error) {
+func (o *Outbox) findUnfit(ctx context.Context, conn *pgx.Conn, layouts []layout) (map[catalog.Table]error, error) {
 	fitted := o.fitting.Load()
-	var unchecked []slot.Table
+	var unchecked []catalog.Table
 	for _, l := range layouts {
 		if fitted == nil || !(*fitted)[l] {
 			unchecked = append(unchecked, l.Table)
@@ -139,9 +139,9 @@ func (o *Outbox) findUnfit(ctx context.Context, conn *pgx.Conn, layouts []layout
 }
 
 // CheckTables returns an error for each of the tables that is unlogged or does not fit the mapping. It reads no rows.
-func (o *Outbox) CheckTables(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (map[slot.Table]error, error) {
-	defs, err := slot.DescribeTables(ctx, conn, tables)
-	unfit := make(map[slot.Table]error)
+func (o *Outbox) CheckTables(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) (map[catalog.Table]error, error) {
+	defs, err := catalog.DescribeTables(ctx, conn, tables)
+	unfit := make(map[catalog.Table]error)
 	for name, def := range defs {
 		if err := def.Check(o.CheckTable); err != nil {
 			unfit[name] = err
@@ -150,8 +150,8 @@ func (o *Outbox) CheckTables(ctx context.Context, conn *pgx.Conn, tables []slot.
 	return unfit, err
 }
 
-func setOf(tables []slot.Table) map[slot.Table]bool {
-	set := make(map[slot.Table]bool, len(tables))
+func setOf(tables []catalog.Table) map[catalog.Table]bool {
+	set := make(map[catalog.Table]bool, len(tables))
 	for _, t := range tables {
 		set[t] = true
 	}

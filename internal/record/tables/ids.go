@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // InDatabase reports for each record found in Kafka whether the database has its event. See KnownIn for certain.
@@ -83,9 +83,9 @@ func (o *Outbox) digests(
 }
 
 // idColumnIn returns a table's event id column, or nil.
-func (o *Outbox) idColumnIn(def *slot.Definition) *slot.Column {
+func (o *Outbox) idColumnIn(def *catalog.Definition) *catalog.Column {
 	name := o.IDColumn(rowchange.RelationOf(def))
-	at := slices.IndexFunc(def.Columns, func(c slot.Column) bool { return c.Name == name })
+	at := slices.IndexFunc(def.Columns, func(c catalog.Column) bool { return c.Name == name })
 	if at < 0 {
 		return nil
 	}
@@ -143,7 +143,7 @@ func (o *Outbox) KnownIn(ctx context.Context, conn *pgx.Conn, set Set, slotName 
 
 // byID returns a condition on the id column in that column's type, so that its index is used, and the ids that are
 // valid for the type.
-func byID(c slot.Column, ids []string) (where string, usable []string) {
+func byID(c catalog.Column, ids []string) (where string, usable []string) {
 	column := pg.QuoteIdent(c.Name)
 	fits, cast := func(string) bool { return true }, ""
 	switch c.Type {

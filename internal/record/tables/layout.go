@@ -8,14 +8,14 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/record/rowchange"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // FittingLayout returns the columns that rel probably should have: those of its own table if that fits the mapping
 // again, or else those of the most similar outbox table that does. It returns nil if no table fits.
 func (o *Outbox) FittingLayout(ctx context.Context, conn *pgx.Conn, rel *decoder.Relation) (layout []decoder.Column, err error) {
 	tables := o.Adopted()
-	defs, err := slot.DescribeTables(ctx, conn, tables)
+	defs, err := catalog.DescribeTables(ctx, conn, tables)
 	mostShared := -1
 	for _, name := range tables {
 		if defs[name] == nil {

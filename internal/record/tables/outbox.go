@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Outbox is the outbox of one slot or cursor. It is safe for concurrent use. Own and debezium.NewOutbox create one.
@@ -34,11 +34,11 @@ type Mapping interface {
 	// Match compares the patterns or lists with the catalog.
 	Match(context.Context, *pgx.Conn) (Found, error)
 	// Selects reports whether the patterns or lists would select a table of that name.
-	Selects(slot.Table) bool
+	Selects(catalog.Table) bool
 	// Adopt makes tables known to all translators of the mapping.
-	Adopt(context.Context, *pgx.Conn, []slot.Table) error
+	Adopt(context.Context, *pgx.Conn, []catalog.Table) error
 	// Adopted returns the tables that the translators know, including those that were dropped since.
-	Adopted() []slot.Table
+	Adopted() []catalog.Table
 	// Beyond returns what the mapping publishes besides the outbox's events.
 	Beyond(context.Context, *pgx.Conn) (Beyond, error)
 
@@ -68,9 +68,9 @@ type Traits struct {
 	Slot, Publication string
 	TimeZone          string // retention.time_zone
 
-	Named       []slot.Table // the tables that postgres.tables names in full
-	HasPatterns bool         // patterns or a connector's lists select tables, which can change at any time
-	Connector   bool         // the mapping is a connector's, whose publication may filter rows and have other tables
+	Named       []catalog.Table // the tables that postgres.tables names in full
+	HasPatterns bool            // patterns or a connector's lists select tables, which can change at any time
+	Connector   bool            // the mapping is a connector's, whose publication may filter rows and have other tables
 
 	Messages bool // logical messages yield records
 	Updates  bool // updates can yield records
@@ -117,7 +117,7 @@ type Predecessor interface {
 	// Delivered returns where the tool may have left records that it has not confirmed. The caller sets the time.
 	Delivered() *dedup.Since
 	// TopicsOfRows returns the topics of the tables' rows, or nil if they cannot be determined.
-	TopicsOfRows(context.Context, []*slot.Definition) (map[string]bool, error)
+	TopicsOfRows(context.Context, []*catalog.Definition) (map[string]bool, error)
 	// PublishedOlder reports whether the tool has published the rows from before the slot, whether that is known, and why.
 	PublishedOlder(context.Context, *pgx.Conn) (published, known bool, why string)
 }
@@ -139,7 +139,7 @@ func (o *Outbox) PlanningTranslator(ctx context.Context, conn *pgx.Conn) (route.
 }
 
 // CheckTable is Fits for a table in the catalog.
-func (o *Outbox) CheckTable(def *slot.Definition) error {
+func (o *Outbox) CheckTable(def *catalog.Definition) error {
 	err := rows.CheckDefinition(def, o.Fits, o.Publication)
 	if own, ok := o.Mapping.(*ownMapping); ok && err == nil { // a connector sends only the columns that it names
 		return rows.CheckOptional(own.cfg, def, o.Publication)

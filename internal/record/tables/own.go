@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Own returns the outbox of walpost's own configuration. An invalid mapping fails only what needs it.
@@ -40,7 +40,7 @@ func Own(cfg *config.Config) *Outbox {
 }
 
 // Polled returns the one table of the source poll.
-func Polled(cfg *config.Config) slot.Table { return rows.SlotTables(cfg.Postgres.Tables)[0] }
+func Polled(cfg *config.Config) catalog.Table { return rows.SlotTables(cfg.Postgres.Tables)[0] }
 
 // routingSettings returns Traits.Routing. The names are a stored format.
 func routingSettings(cfg *config.Config) map[string]string {
@@ -74,7 +74,7 @@ select n.nspname, c.relname from pg_class c join pg_namespace n on n.oid = c.rel
 
 func (m *ownMapping) Match(ctx context.Context, conn *pgx.Conn) (Found, error) {
 	found := Found{Extend: true}
-	var table slot.Table
+	var table catalog.Table
 	all, _ := conn.Query(ctx, userTablesSQL)
 	if _, err := pgx.ForEachRow(all, []any{&table.Schema, &table.Name}, func() error {
 		if m.Selects(table) {
@@ -86,7 +86,7 @@ func (m *ownMapping) Match(ctx context.Context, conn *pgx.Conn) (Found, error) {
 	}
 	CheckOwners(ctx, conn, found.Outbox)
 	if len(found.Outbox) == 0 && len(m.cfg.Postgres.Named()) == 0 {
-		found.Invalid = &slot.Error{
+		found.Invalid = &catalog.Error{
 			Kind: ErrNoTable, Text: "no table matches " + m.cfg.Postgres.Tables[0].String(),
 			HintText: "create the first outbox table, or correct postgres.tables: * stands for any characters, and names are case sensitive",
 		}
@@ -97,12 +97,12 @@ func (m *ownMapping) Match(ctx context.Context, conn *pgx.Conn) (Found, error) {
 func (*ownMapping) Beyond(context.Context, *pgx.Conn) (Beyond, error) { return Beyond{}, nil }
 
 // Selects is false for a table that the configuration also names in full.
-func (m *ownMapping) Selects(table slot.Table) bool {
+func (m *ownMapping) Selects(table catalog.Table) bool {
 	entry, ok := m.cfg.Postgres.Table(table.Schema, table.Name)
 	return ok && entry.MatchedBy != nil
 }
 
-func (m *ownMapping) Adopt(_ context.Context, _ *pgx.Conn, names []slot.Table) error {
+func (m *ownMapping) Adopt(_ context.Context, _ *pgx.Conn, names []catalog.Table) error {
 	for _, name := range names {
 		if _, known := m.mapper.Lookup(name.Schema, name.Name); known {
 			continue
@@ -121,9 +121,9 @@ func (m *ownMapping) entry(schema, name string) (event.Table, bool) {
 	return rows.EventTable(m.cfg, entry), ok
 }
 
-func (m *ownMapping) Adopted() (names []slot.Table) {
+func (m *ownMapping) Adopted() (names []catalog.Table) {
 	for _, t := range m.mapper.Tables() {
-		names = append(names, slot.Table{Schema: t.Schema, Name: t.Table})
+		names = append(names, catalog.Table{Schema: t.Schema, Name: t.Table})
 	}
 	return names
 }

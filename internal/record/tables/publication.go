@@ -11,19 +11,19 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // AddStatement is the statement that adds tables to a publication.
-func AddStatement(publication string, tables []slot.Table) string {
+func AddStatement(publication string, tables []catalog.Table) string {
 	return "alter publication " + pg.QuoteIdent(publication) + " add table " + Quoted(tables)
 }
 
 // Quoted lists tables for an SQL statement.
-func Quoted(tables []slot.Table) string { return strings.Join(QuoteEach(tables), ", ") }
+func Quoted(tables []catalog.Table) string { return strings.Join(QuoteEach(tables), ", ") }
 
 // QuoteEach returns the quoted, qualified name of each table.
-func QuoteEach(tables []slot.Table) []string {
+func QuoteEach(tables []catalog.Table) []string {
 	names := make([]string, len(tables))
 	for i, t := range tables {
 		names[i] = pg.QuoteQualified(t.Schema, t.Name)
@@ -32,24 +32,24 @@ func QuoteEach(tables []slot.Table) []string {
 }
 
 // CheckOwners prepares a command for reading many tables: see pg.CheckMany.
-func CheckOwners(ctx context.Context, conn *pgx.Conn, tables []slot.Table) {
+func CheckOwners(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) {
 	pg.CheckMany(ctx, conn, QuoteEach(tables))
 }
 
 // Refusals is pg.CheckSelected by table. The map is never nil.
-func Refusals(ctx context.Context, conn *pgx.Conn, tables []slot.Table, deletes bool) (map[slot.Table]*slot.Error, error) {
-	names, refused := QuoteEach(tables), make(map[slot.Table]*slot.Error)
+func Refusals(ctx context.Context, conn *pgx.Conn, tables []catalog.Table, deletes bool) (map[catalog.Table]*catalog.Error, error) {
+	names, refused := QuoteEach(tables), make(map[catalog.Table]*catalog.Error)
 	byName, err := pg.CheckSelected(ctx, conn, names, deletes)
 	for i, name := range names {
 		if e := byName[name]; e != nil {
-			refused[tables[i]] = &slot.Error{Kind: slot.ErrTable, Text: e.Text, Fix: e.Remedy(), Err: e}
+			refused[tables[i]] = &catalog.Error{Kind: catalog.ErrTable, Text: e.Text, Fix: e.Remedy(), Err: e}
 		}
 	}
 	return refused, err
 }
 
 // Addable returns those of the tables that a publication lacks, or an error if one of them must not be added.
-func Addable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, tables []slot.Table) ([]slot.Table, error) {
+func Addable(ctx context.Context, conn *pgx.Conn, p *catalog.Publication, tables []catalog.Table) ([]catalog.Table, error) {
 	lacking, err := p.Lacking(ctx, conn, tables)
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func Addable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, tables []
 }
 
 // checkWritable refuses to add tables to a publication that would make their updates or deletes fail.
-func checkWritable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, tables []slot.Table) error {
+func checkWritable(ctx context.Context, conn *pgx.Conn, p *catalog.Publication, tables []catalog.Table) error {
 	if len(tables) == 0 || !p.Update && !p.Delete {
 		return nil
 	}
@@ -69,8 +69,8 @@ func checkWritable(ctx context.Context, conn *pgx.Conn, p *slot.Publication, tab
 	if lacks == nil {
 		return err
 	}
-	return &slot.Error{
-		Kind: slot.ErrPublication,
+	return &catalog.Error{
+		Kind: catalog.ErrPublication,
 		Text: fmt.Sprintf("%s: in publication %q, which publishes %s, the application's updates or deletes of it would fail", lacks, p.Name, p.Operations()),
 		Fix: problem.Do("give the table a replica identity, usually a primary key that is not deferrable").
 			Or("or, if no subscriber needs more than inserts: alter publication %s set (publish = 'insert')", pg.QuoteIdent(p.Name)),
@@ -88,10 +88,10 @@ select t.schema, t.name from ` + ofTables + `, pg_publication p
    and not pg_is_in_recovery()`
 
 // addOwned adds those of the tables to the publication that the role may add, and returns them.
-func addOwned(ctx context.Context, conn *pgx.Conn, publication string, tables []slot.Table, log *zap.Logger) ([]slot.Table, error) {
-	schemas, names := slot.SplitTables(tables)
+func addOwned(ctx context.Context, conn *pgx.Conn, publication string, tables []catalog.Table, log *zap.Logger) ([]catalog.Table, error) {
+	schemas, names := catalog.SplitTables(tables)
 	rows, _ := conn.Query(ctx, ownedSQL, schemas, names, publication)
-	owned, err := pgx.CollectRows(rows, pgx.RowToStructByPos[slot.Table])
+	owned, err := pgx.CollectRows(rows, pgx.RowToStructByPos[catalog.Table])
 	if err != nil {
 		return nil, pg.Describe(err)
 	}
@@ -119,10 +119,10 @@ select quote_ident(current_user), coalesce(bool_or(not has_schema_privilege(c.re
 
 // notPublished describes selected tables that the publication lacks. The grants come first: the backfill of the earlier
 // rows starts as soon as the tables are added.
-func notPublished(ctx context.Context, conn *pgx.Conn, publication string, tables []slot.Table) (fault, err error) {
+func notPublished(ctx context.Context, conn *pgx.Conn, publication string, tables []catalog.Table) (fault, err error) {
 	more := len(tables) - mostNamed
 	tables = tables[:min(len(tables), mostNamed)]
-	schemas, names := slot.SplitTables(tables)
+	schemas, names := catalog.SplitTables(tables)
 	var role string
 	var unreadable bool
 	if err := conn.QueryRow(ctx, unreadableSQL, schemas, names).Scan(&role, &unreadable); err != nil {
@@ -139,8 +139,8 @@ func notPublished(ctx context.Context, conn *pgx.Conn, publication string, table
 	if unreadable {
 		hint = fmt.Sprintf("grant usage on schema %s to %s; grant select on %s to %[2]s; %[4]s", strings.Join(slices.Compact(schemas), ", "), role, Quoted(tables), hint)
 	}
-	return &slot.Error{
-		Kind: slot.ErrPublication,
+	return &catalog.Error{
+		Kind: catalog.ErrPublication,
 		Text: fmt.Sprintf("the configuration selects %s, which publication %q does not include: these events are not published", list, publication),
 		Fix: problem.SQL(hint).
 			Or("or change the configuration so that it does not select the table").

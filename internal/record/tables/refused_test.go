@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestSelectedTablesWithCode uses a role like the relay's, which has no privilege on the tenants' schemas.
@@ -19,9 +19,9 @@ func TestSelectedTablesWithCode(t *testing.T) {
 	dsn, relay, tenant := testkit.Postgres(t, 0).NewDB(t), testkit.Unique("relay"), testkit.Unique("tenant")
 	testkit.Exec(t, dsn, "create role "+relay+" login", "create role "+tenant)
 	defer testkit.Exec(t, dsn, "drop owned by "+tenant+" cascade", "drop role "+relay+", "+tenant)
-	var tables []slot.Table
+	var tables []catalog.Table
 	for _, schema := range []string{"t_index", "t_named", "t_plain", "t_published", "t_trigger"} {
-		tables = append(tables, slot.Table{Schema: schema, Name: "outbox"})
+		tables = append(tables, catalog.Table{Schema: schema, Name: "outbox"})
 		testkit.Exec(t, dsn, "create schema "+schema+" authorization "+tenant+" create table outbox (id uuid, aggregatetype text, aggregateid text, type text, payload json)")
 	}
 	testkit.Exec(t, dsn, "set role "+tenant+`;
@@ -42,7 +42,7 @@ func TestSelectedTablesWithCode(t *testing.T) {
 	must.OK(t, err)
 	defer func() { _ = conn.Close(ctx) }()
 
-	set, err := describe(ctx, conn, append(tables, slot.Table{Schema: "t_dropped", Name: "outbox"}), false)
+	set, err := describe(ctx, conn, append(tables, catalog.Table{Schema: "t_dropped", Name: "outbox"}), false)
 	if got := fmt.Sprint(set.In(Refused).Names()); err != nil || got != "[t_index.outbox]" || len(set.Readable()) != 4 {
 		t.Errorf("reading: refused %s, %d readable, %v", got, len(set.Readable()), err)
 	}
@@ -50,7 +50,7 @@ func TestSelectedTablesWithCode(t *testing.T) {
 	if got := fmt.Sprint(set.In(Refused).Names()); err != nil || got != "[t_index.outbox t_trigger.outbox]" {
 		t.Errorf("deleting: refused %s, %v", got, err)
 	}
-	if _, err := slot.FindTable(ctx, conn, tables[0]); !pg.IsNotPlain(err) {
+	if _, err := catalog.FindTable(ctx, conn, tables[0]); !pg.IsNotPlain(err) {
 		t.Errorf("FindTable: %v", err)
 	}
 	matches, err := Own(cfg).Selector(true, zap.NewNop())(ctx, conn, false)

@@ -11,7 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rowchange"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Purpose is what a caller of Resolve does with the rows.
@@ -65,10 +66,10 @@ func (o *Outbox) Resolve(ctx context.Context, conn *pgx.Conn, purpose Purpose) (
 }
 
 // isNamed reports whether postgres.tables names a table in full.
-func (o *Outbox) isNamed(name slot.Table) bool { return slices.Contains(o.Named, name) }
+func (o *Outbox) isNamed(name catalog.Table) bool { return slices.Contains(o.Named, name) }
 
 // describe returns one Table for each name: Current, Missing or Refused.
-func describe(ctx context.Context, conn *pgx.Conn, names []slot.Table, deletes bool) (Set, error) {
+func describe(ctx context.Context, conn *pgx.Conn, names []catalog.Table, deletes bool) (Set, error) {
 	defs, err := describeCheckingNamed(ctx, conn, names)
 	if err != nil {
 		return nil, err
@@ -80,8 +81,8 @@ func describe(ctx context.Context, conn *pgx.Conn, names []slot.Table, deletes b
 		switch {
 		case t.Definition == nil:
 			t.State = Missing
-			t.Problem = &slot.Error{
-				Kind: slot.ErrTable, Text: "table " + name.String() + " does not exist",
+			t.Problem = &catalog.Error{
+				Kind: catalog.ErrTable, Text: "table " + name.String() + " does not exist",
 				HintText: "recreate the table, or correct the configuration; names are case sensitive",
 			}
 		case refused[name] != nil:
@@ -94,8 +95,8 @@ func describe(ctx context.Context, conn *pgx.Conn, names []slot.Table, deletes b
 
 // describeCheckingNamed returns the definitions of tables, after the owner check of those that the configuration names
 // in full. The caller checks the others, whose refusal concerns them alone.
-func describeCheckingNamed(ctx context.Context, conn *pgx.Conn, names []slot.Table) (map[slot.Table]*slot.Definition, error) {
-	defs, err := slot.DescribeTables(ctx, conn, names)
+func describeCheckingNamed(ctx context.Context, conn *pgx.Conn, names []catalog.Table) (map[catalog.Table]*catalog.Definition, error) {
+	defs, err := catalog.DescribeTables(ctx, conn, names)
 	for _, t := range names {
 		if err == nil && defs[t] != nil && !pg.IsSelected(conn, t.Schema, t.Name) {
 			err = pg.MayRead(ctx, conn, pg.QuoteQualified(t.Schema, t.Name))
@@ -139,7 +140,7 @@ select t.oid from unnest($1::oid[]) as t (oid)
 
 // removePartitions removes each table whose ancestor is readable, because reading that one returns its rows.
 func removePartitions(ctx context.Context, conn *pgx.Conn, set Set) (Set, error) {
-	found, _ := conn.Query(ctx, partitionsSQL, slot.OIDsOf(set.Readable()))
+	found, _ := conn.Query(ctx, partitionsSQL, catalog.OIDsOf(set.Readable()))
 	partitions, err := pgx.CollectRows(found, pgx.RowTo[uint32])
 	if err != nil {
 		return nil, pg.Describe(err)
@@ -157,16 +158,16 @@ select n.nspname, c.relname, was.name
  order by c.oid`
 
 // rename has the present and the former name of a table.
-type rename struct{ is, was slot.Table }
+type rename struct{ is, was catalog.Table }
 
 // listRenames runs renamedSQL. Without a checkpoint there are none, and a lookup also works with an unreadable one.
 func (o *Outbox) listRenames(ctx context.Context, conn *pgx.Conn, purpose Purpose) ([]rename, error) {
 	var renames []rename
-	var is slot.Table
+	var is catalog.Table
 	var storedName string
 	found, _ := conn.Query(ctx, renamedSQL, o.Slot)
 	_, err := pgx.ForEachRow(found, []any{&is.Schema, &is.Name, &storedName}, func() error {
-		if was, err := slot.ParseTable(storedName); err == nil && was != is {
+		if was, err := catalog.ParseTable(storedName); err == nil && was != is {
 			renames = append(renames, rename{is, was})
 		}
 		return nil
@@ -185,7 +186,7 @@ func (o *Outbox) addRenamed(ctx context.Context, conn *pgx.Conn, set Set, purpos
 		return nil, err
 	}
 	current, listed := setOf(set.In(Current).Names()), setOf(set.Names())
-	var names, formerNames []slot.Table
+	var names, formerNames []catalog.Table
 	for _, r := range renames {
 		if !current[r.is] && current[r.was] {
 			names, formerNames = append(names, r.is), append(formerNames, r.was)
@@ -219,10 +220,10 @@ func (o *Outbox) addRenamed(ctx context.Context, conn *pgx.Conn, set Set, purpos
 
 // skipCopies marks each table so that a reader skips the rows that were copied into it from a table that it replaced.
 func (o *Outbox) skipCopies(ctx context.Context, conn *pgx.Conn, set Set) error {
-	generations := make(map[slot.Table][]*slot.Definition)
+	generations := make(map[catalog.Table][]*catalog.Definition)
 	for _, t := range set.In(Replaced, Current) {
 		for _, older := range generations[t.Name] {
-			if err := slot.PassCopies(ctx, conn, t.Definition, older, o.IDColumn(rowchange.RelationOf(t.Definition))); err != nil {
+			if err := tablescan.PassCopies(ctx, conn, t.Definition, older, o.IDColumn(rowchange.RelationOf(t.Definition))); err != nil {
 				return err
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func outboxOf(entries ...config.Table) *Outbox {
@@ -86,7 +86,7 @@ func TestResolveFails(t *testing.T) {
 		"a named table is unfit":   outboxOf(good, config.Table{Schema: "public", Name: "unfit"}),
 		"no selected table fits":   outboxOf(config.Table{Schema: "public", Name: "unf*", Pattern: true}),
 	} {
-		if _, err := o.Resolve(t.Context(), conn, ForHistory); !errors.Is(err, slot.ErrTable) {
+		if _, err := o.Resolve(t.Context(), conn, ForHistory); !errors.Is(err, catalog.ErrTable) {
 			t.Errorf("%s: got %v, want ErrTable", name, err)
 		}
 		if _, err := o.Resolve(t.Context(), conn, ForLookup); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // IDs is what the catalog and the mapping say about a table's event ids.
@@ -32,7 +32,7 @@ func (i IDs) Kind() sink.IDKind {
 }
 
 // IDsOf describes the event ids of each table. A table that does not exist has no entry.
-func (o *Outbox) IDsOf(ctx context.Context, conn *pgx.Conn) (map[slot.Table]IDs, error) {
+func (o *Outbox) IDsOf(ctx context.Context, conn *pgx.Conn) (map[catalog.Table]IDs, error) {
 	set, err := o.Resolve(ctx, conn, ForLookup)
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (o *Outbox) IDsOf(ctx context.Context, conn *pgx.Conn) (map[slot.Table]IDs,
 }
 
 // idsIn is IDsOf for resolved tables. Of several with the same name, the least certain one counts.
-func (o *Outbox) idsIn(ctx context.Context, conn *pgx.Conn, set Set) (map[slot.Table]IDs, error) {
+func (o *Outbox) idsIn(ctx context.Context, conn *pgx.Conn, set Set) (map[catalog.Table]IDs, error) {
 	var oids []uint32
 	var columns []string
 	for _, t := range set {
@@ -52,7 +52,7 @@ func (o *Outbox) idsIn(ctx context.Context, conn *pgx.Conn, set Set) (map[slot.T
 	if err != nil {
 		return nil, err
 	}
-	byName := make(map[slot.Table]IDs, len(set))
+	byName := make(map[catalog.Table]IDs, len(set))
 	for i, t := range set {
 		ids := IDs{Uniqueness: found[i], IsKey: columns[i] == o.KeyColumn(rowchange.RelationOf(t.Definition))}
 		if other, known := byName[t.Name]; !known || ids.Kind() < other.Kind() {

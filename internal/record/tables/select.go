@@ -12,18 +12,18 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // ErrNoTable means that the configuration selects no table, as before the application's first migration.
-var ErrNoTable = fmt.Errorf("%w: none is selected", slot.ErrTable)
+var ErrNoTable = fmt.Errorf("%w: none is selected", catalog.ErrTable)
 
 // Found are the tables that patterns or lists select, whether they are in the publication or not.
 type Found struct {
-	Outbox []slot.Table
-	Others []slot.Table // tables whose changes a connector publishes as they are
+	Outbox []catalog.Table
+	Others []catalog.Table // tables whose changes a connector publishes as they are
 	// Unfit has those of Outbox that lack a column. If it is nil, Select checks each table with Mapping.Fits.
-	Unfit  map[slot.Table]error
+	Unfit  map[catalog.Table]error
 	Extend bool // walpost may add tables to the publication
 	// AddsAtStart reports that every start does so, even that of a command, so that these tables count as the outbox.
 	AddsAtStart bool
@@ -37,15 +37,15 @@ type Found struct {
 // Selection is the result of Select.
 type Selection struct {
 	// Tables are the outbox of a command: Published, and the Unpublished ones if Found.AddsAtStart is set.
-	Tables []slot.Table
+	Tables []catalog.Table
 	// Published are the named tables, followed by the selected ones that are published. If there are none of either,
 	// they are the unpublished ones, so that a check of the publication fails.
-	Published []slot.Table
+	Published []catalog.Table
 	// Waiting are the selected tables whose rows do not reach the stream. Their definitions have only name and OID.
 	Waiting Set
 	// Candidates are the tables that a set-up considers, published or not: the named ones, followed by the selected ones
 	// that are not in Found.Unfit.
-	Candidates []slot.Table
+	Candidates []catalog.Table
 	// Problem names selected tables that are unpublished or unfit, and the remedy. It does not affect the others.
 	Problem error
 
@@ -64,36 +64,36 @@ func (o *Outbox) Select(ctx context.Context, conn *pgx.Conn) (Selection, error) 
 
 // Selector returns Select in the form of a relay's periodic check, or nil if the tables cannot change. The check adopts
 // new tables. For the active relay, it also adds them to the publication, unless readOnly is set.
-func (o *Outbox) Selector(readOnly bool, log *zap.Logger) slot.Selector {
+func (o *Outbox) Selector(readOnly bool, log *zap.Logger) catalog.Selector {
 	if !o.HasPatterns {
 		return nil
 	}
 	o.followed.Store(true)
 	var logged atomic.Value // the text of the last problem
-	return func(ctx context.Context, conn *pgx.Conn, active bool) (slot.Matches, error) {
+	return func(ctx context.Context, conn *pgx.Conn, active bool) (catalog.Matches, error) {
 		s, err := o.compare(ctx, conn, active && !readOnly, log)
 		if err == nil {
 			err = o.AdoptSelection(ctx, conn, s.Published, s.Waiting)
 		}
 		switch {
 		case err != nil:
-			return slot.Matches{}, err
+			return catalog.Matches{}, err
 		case !active:
 		case s.Problem == nil || errors.Is(s.Problem, ErrNoTable):
 			logged.Store("")
 		case logged.Swap(s.Problem.Error()) != s.Problem.Error():
 			log.Error("a selected table is not published", zap.Error(s.Problem), zap.Stringer("hint", problem.RemedyOf(s.Problem)))
 		}
-		matches := slot.Matches{Tables: s.Published[len(o.Named):], Err: s.Problem}
+		matches := catalog.Matches{Tables: s.Published[len(o.Named):], Err: s.Problem}
 		for _, t := range s.Waiting {
-			matches.Waiting = append(matches.Waiting, slot.WaitingTable{Table: t.Name, OID: t.Definition.OID})
+			matches.Waiting = append(matches.Waiting, catalog.WaitingTable{Table: t.Name, OID: t.Definition.OID})
 		}
 		return matches, nil
 	}
 }
 
 // AdoptSelection makes the tables of a selection those of Resolve and of the translators, in addition to earlier ones.
-func (o *Outbox) AdoptSelection(ctx context.Context, conn *pgx.Conn, names []slot.Table, waiting Set) error {
+func (o *Outbox) AdoptSelection(ctx context.Context, conn *pgx.Conn, names []catalog.Table, waiting Set) error {
 	if err := o.Adopt(ctx, conn, names); err != nil {
 		return err
 	}
@@ -125,14 +125,14 @@ func (o *Outbox) compare(ctx context.Context, conn *pgx.Conn, extend bool, log *
 	if err != nil {
 		return Selection{}, err
 	}
-	var p *slot.Publication
+	var p *catalog.Publication
 	if !found.Flowing {
-		if p, err = slot.FindPublication(ctx, conn, o.Publication); err != nil {
+		if p, err = catalog.FindPublication(ctx, conn, o.Publication); err != nil {
 			return Selection{}, err
 		}
 	}
 	s := Selection{Problem: cmp.Or(found.Invalid, found.Problem), invalid: found.Invalid}
-	s.Candidates = slices.DeleteFunc(slices.Concat(o.Named, found.Outbox), func(t slot.Table) bool { return found.Unfit[t] != nil })
+	s.Candidates = slices.DeleteFunc(slices.Concat(o.Named, found.Outbox), func(t catalog.Table) bool { return found.Unfit[t] != nil })
 	if found.Flowing || p == nil {
 		s.Tables = slices.Concat(o.Named, found.Outbox)
 		s.Published = s.Tables
@@ -142,7 +142,7 @@ func (o *Outbox) compare(ctx context.Context, conn *pgx.Conn, extend bool, log *
 	if err != nil {
 		return Selection{}, err
 	}
-	var lacking, added []slot.Table
+	var lacking, added []catalog.Table
 	var fault error
 	for _, t := range inspected {
 		switch Decide(Facts{Selected: true, Published: t.published, Fits: t.unfit == nil, Addable: t.obstacle == nil}).Action {
@@ -157,7 +157,7 @@ func (o *Outbox) compare(ctx context.Context, conn *pgx.Conn, extend bool, log *
 			return Selection{}, err
 		}
 	}
-	if lacking = slices.DeleteFunc(lacking, func(t slot.Table) bool { return slices.Contains(added, t) }); len(lacking) > 0 {
+	if lacking = slices.DeleteFunc(lacking, func(t catalog.Table) bool { return slices.Contains(added, t) }); len(lacking) > 0 {
 		if fault, err = notPublished(ctx, conn, p.Name, lacking); err != nil {
 			return Selection{}, err
 		}
@@ -173,15 +173,15 @@ func (o *Outbox) compare(ctx context.Context, conn *pgx.Conn, extend bool, log *
 }
 
 // addTables appends each inspected outbox table to Published or Waiting.
-func (s *Selection) addTables(inspected []table, added []slot.Table) {
-	var readable []slot.Table
+func (s *Selection) addTables(inspected []table, added []catalog.Table) {
+	var readable []catalog.Table
 	for _, t := range inspected {
 		switch {
 		case !t.outbox:
 		case t.published || slices.Contains(added, t.Table):
 			s.Published = append(s.Published, t.Table)
 		default:
-			waiting := Table{Name: t.Table, Definition: &slot.Definition{Table: t.Table, OID: t.OID}, State: Unpublished, Problem: s.Problem}
+			waiting := Table{Name: t.Table, Definition: &catalog.Definition{Table: t.Table, OID: t.OID}, State: Unpublished, Problem: s.Problem}
 			if cause := cmp.Or(t.obstacle, t.unfit); cause != nil {
 				waiting.State, waiting.Problem = Rejected, cause
 			}
@@ -209,10 +209,10 @@ type nonePublishedError struct {
 func (e *nonePublishedError) Unwrap() error { return e.error }
 
 // AllUnpublished returns the selected tables if a selection's Problem means that none of them is published.
-func AllUnpublished(err error) (list []slot.Unpublished) {
+func AllUnpublished(err error) (list []catalog.Unpublished) {
 	if e, ok := errors.AsType[*nonePublishedError](err); ok {
 		for _, t := range e.waiting {
-			list = append(list, slot.Unpublished{Table: t.Name, OID: t.Definition.OID})
+			list = append(list, catalog.Unpublished{Table: t.Name, OID: t.Definition.OID})
 		}
 	}
 	return list

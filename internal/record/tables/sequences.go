@@ -10,12 +10,13 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Counted returns the tables whose event ids come from a sequence.
-func (o *Outbox) Counted(ctx context.Context, conn *pgx.Conn, tables []slot.Table) (counted []string, err error) {
-	defs, err := describeCheckingNamed(ctx, conn, tables) // slot.Sequence checks before it reads
+func (o *Outbox) Counted(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) (counted []string, err error) {
+	defs, err := describeCheckingNamed(ctx, conn, tables) // tablescan.Sequence checks before it reads
 	if err != nil {
 		return nil, err
 	}
@@ -24,7 +25,7 @@ func (o *Outbox) Counted(ctx context.Context, conn *pgx.Conn, tables []slot.Tabl
 		if c == nil {
 			continue
 		}
-		if sequence, _, err := slot.Sequence(ctx, conn, def, c.Name); err != nil {
+		if sequence, _, err := tablescan.Sequence(ctx, conn, def, c.Name); err != nil {
 			return nil, err
 		} else if sequence != "" {
 			counted = append(counted, t.String())
@@ -33,9 +34,9 @@ func (o *Outbox) Counted(ctx context.Context, conn *pgx.Conn, tables []slot.Tabl
 	return counted, nil
 }
 
-// Reused returns a slot.Error if a sequence will repeat the ids of events that only Kafka has, or that are in a
+// Reused returns a catalog.Error if a sequence will repeat the ids of events that only Kafka has, or that are in a
 // renamed outbox table.
-func (o *Outbox) Reused(ctx context.Context, conn *pgx.Conn, tables []slot.Table) error {
+func (o *Outbox) Reused(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) error {
 	lost, err := checkpoint.LastLostID(ctx, conn, o.Slot)
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return nil
@@ -43,7 +44,7 @@ func (o *Outbox) Reused(ctx context.Context, conn *pgx.Conn, tables []slot.Table
 	if err != nil {
 		return pg.Describe(err)
 	}
-	defs, err := describeCheckingNamed(ctx, conn, tables) // slot.Sequence checks before it reads
+	defs, err := describeCheckingNamed(ctx, conn, tables) // tablescan.Sequence checks before it reads
 	if err != nil {
 		return err
 	}
@@ -52,13 +53,13 @@ func (o *Outbox) Reused(ctx context.Context, conn *pgx.Conn, tables []slot.Table
 		if c == nil {
 			continue
 		}
-		sequence, last, err := slot.Sequence(ctx, conn, def, c.Name)
+		sequence, last, err := tablescan.Sequence(ctx, conn, def, c.Name)
 		if err != nil {
 			return err
 		}
 		if sequence != "" && last < lost {
-			return &slot.Error{
-				Kind:     slot.ErrTable,
+			return &catalog.Error{
+				Kind:     catalog.ErrTable,
 				Text:     fmt.Sprintf("%s gives new events of %s the ids of events that only Kafka has, up to %d: consumers that deduplicate by id drop the new ones", sequence, t, lost),
 				HintText: goOnBehind(sequence, lost),
 			}
@@ -74,8 +75,8 @@ func (o *Outbox) Reused(ctx context.Context, conn *pgx.Conn, tables []slot.Table
 			var given int64
 			err := conn.QueryRow(ctx, "select coalesce(max("+pg.QuoteIdent(c.Name)+")::bigint, 0) from "+pg.QuoteQualified(older.Schema, older.Name)).Scan(&given)
 			if err == nil && last < given {
-				return &slot.Error{
-					Kind:     slot.ErrTable,
+				return &catalog.Error{
+					Kind:     catalog.ErrTable,
 					Text:     fmt.Sprintf("%s gives new events of %s the ids of events of %s, up to %d: the relay and consumers that deduplicate by id drop the new ones", sequence, t, older, given),
 					HintText: goOnBehind(sequence, given),
 				}
@@ -86,7 +87,7 @@ func (o *Outbox) Reused(ctx context.Context, conn *pgx.Conn, tables []slot.Table
 }
 
 // countedID returns the id column of a table, which may be nil, unless no sequence can fill it.
-func (o *Outbox) countedID(def *slot.Definition) *slot.Column {
+func (o *Outbox) countedID(def *catalog.Definition) *catalog.Column {
 	if def == nil {
 		return nil
 	}

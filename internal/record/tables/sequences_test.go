@@ -7,7 +7,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestSequenceGoesOn: the statement that takes a sequence past the ids of lost events can come late. It does not
@@ -21,7 +21,7 @@ func TestSequenceGoesOn(t *testing.T) {
 	conn := testkit.Connect(t, dsn)
 	o := outboxOf(config.Table{Schema: "public", Name: "Out"})
 	err := o.Reused(t.Context(), conn, o.Named)
-	reused, ok := errors.AsType[*slot.Error](err)
+	reused, ok := errors.AsType[*catalog.Error](err)
 	if !ok {
 		t.Fatalf("got %v, want the statement", err)
 	}

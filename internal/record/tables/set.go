@@ -3,7 +3,7 @@ package tables
 import (
 	"slices"
 
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // State is a table's relation to the outbox.
@@ -23,8 +23,8 @@ const (
 
 // Table is a table that holds events of the outbox, or should.
 type Table struct {
-	Name       slot.Table       // under which its events are published
-	Definition *slot.Definition // nil if it is Missing
+	Name       catalog.Table       // under which its events are published
+	Definition *catalog.Definition // nil if it is Missing
 	State      State
 	Problem    error // why its rows cannot be read, with a hint; nil if they can
 }
@@ -38,7 +38,7 @@ func (s Set) In(states ...State) Set {
 }
 
 // Readable returns the definitions of the tables whose rows can be read.
-func (s Set) Readable() (defs []*slot.Definition) {
+func (s Set) Readable() (defs []*catalog.Definition) {
 	for _, t := range s.In(Current, Replaced, Retired) {
 		defs = append(defs, t.Definition)
 	}
@@ -49,7 +49,7 @@ func (s Set) Readable() (defs []*slot.Definition) {
 func (s Set) LeftOut() Set { return s.In(Unpublished, Rejected, Unfit, Refused, Missing) }
 
 // Names returns the names under which the tables are published.
-func (s Set) Names() (names []slot.Table) {
+func (s Set) Names() (names []catalog.Table) {
 	for _, t := range s {
 		names = append(names, t.Name)
 	}
@@ -65,8 +65,8 @@ func (s Set) Strings() (names []string) {
 }
 
 // FormerNames returns the names under which the renamed tables were published, by OID.
-func (s Set) FormerNames() map[uint32]slot.Table {
-	names := make(map[uint32]slot.Table)
+func (s Set) FormerNames() map[uint32]catalog.Table {
+	names := make(map[uint32]catalog.Table)
 	for _, t := range s.In(Replaced, Retired) {
 		names[t.Definition.OID] = t.Name
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Values returns a reader of record values from the outbox, for events that the quarantine keeps by reference. It
@@ -50,7 +51,7 @@ func (o *Outbox) Values(newTranslator func(context.Context, *pgx.Conn) (route.Tr
 
 // eachRecord calls each with the record of every row that has one of the ids, skipping rows that make none. It
 // needs an open transaction.
-func (t Table) eachRecord(ctx context.Context, conn *pgx.Conn, translator route.Translator, id slot.Column, ids []string, each func(id string, r *sink.Record)) error {
+func (t Table) eachRecord(ctx context.Context, conn *pgx.Conn, translator route.Translator, id catalog.Column, ids []string, each func(id string, r *sink.Record)) error {
 	def := t.Definition
 	defer route.BindRegistry(ctx, translator, nil)()
 	maker, err := rows.NewMaker(ctx, translator, def, Set{t}.FormerNames())
@@ -67,7 +68,7 @@ func (t Table) eachRecord(ctx context.Context, conn *pgx.Conn, translator route.
 	}
 	where = strings.Replace(where, "$1", "array["+strings.Join(usable, ", ")+"]", 1)
 	var away error // the callback does not return it: that would close the connection
-	err = slot.EachRow(ctx, conn, def, append(columns, "concat("+pg.QuoteIdent(id.Name)+")"), where, func(row [][]byte, long *slot.Long) error {
+	err = tablescan.EachRow(ctx, conn, def, append(columns, "concat("+pg.QuoteIdent(id.Name)+")"), where, func(row [][]byte, long *tablescan.Long) error {
 		if away != nil {
 			return nil
 		}

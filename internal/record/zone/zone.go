@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // MaxBehind and MaxAhead are the largest offsets of a time zone west and east of UTC.
@@ -21,8 +21,8 @@ type Unknown struct {
 	Table, Column string
 }
 
-// Check returns the Unknown of a table, or nil if its rows' zone is known. written is a result of slot.WrittenAt.
-func Check(def *slot.Definition, written string) *Unknown {
+// Check returns the Unknown of a table, or nil if its rows' zone is known. written is a result of tablescan.WrittenAt.
+func Check(def *catalog.Definition, written string) *Unknown {
 	if !def.LacksZone(written) {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // A relay that was killed can have confirmed more than its checkpoint says. A slot that an operator has
@@ -48,7 +48,7 @@ type AdvancedSlot struct {
 	KeepRows     func(context.Context) (release func(), err error)
 
 	Relay         func() health.Snapshot
-	Published     func() *slot.Published // nil before the first session
+	Published     func() *catalog.Published // nil before the first session
 	CheckpointOff func() bool
 }
 

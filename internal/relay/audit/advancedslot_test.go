@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // comparing completes a check for a relay that is ready, and has no checkpoint.
@@ -24,7 +24,7 @@ func comparing(a AdvancedSlot) *AdvancedSlot {
 	a.Log = zap.NewNop()
 	a.Gaps = continuity.NewBook(continuity.BookOptions{Describe: func(*checkpoint.Gap) {}, Log: a.Log, Now: time.Now})
 	a.Relay = func() health.Snapshot { return health.Snapshot{Ready: true} }
-	a.Published = func() *slot.Published { return nil }
+	a.Published = func() *catalog.Published { return nil }
 	a.CheckpointOff = func() bool { return true }
 	return &a
 }
@@ -64,7 +64,7 @@ func TestRowsStayWhileTheyAreCompared(t *testing.T) {
 // the comparison to the one that has it.
 func TestI9NothingCompared(t *testing.T) {
 	t.Parallel()
-	noRight := &slot.Error{Kind: slot.ErrDenied, Text: "read public.outbox_events"}
+	noRight := &catalog.Error{Kind: catalog.ErrDenied, Text: "read public.outbox_events"}
 	for name, tt := range map[string]struct {
 		before health.Snapshot // the first hundred times
 		first  error

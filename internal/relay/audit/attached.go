@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // AttachedPartition compares the rows of a newly attached partition with Kafka. If each has its record or is quarantined,
@@ -23,10 +23,10 @@ type AttachedPartition struct {
 	Log  *zap.Logger
 
 	// CountMissing is relay.Options.CountMissingIn.
-	CountMissing func(context.Context, slot.Partition) (missing int64, err error)
+	CountMissing func(context.Context, catalog.Partition) (missing int64, err error)
 
 	Relay         func() health.Snapshot
-	Published     func() *slot.Published // nil unless the relay has the slot
+	Published     func() *catalog.Published // nil unless the relay has the slot
 	CheckpointOff func() bool
 }
 
@@ -34,7 +34,7 @@ type AttachedPartition struct {
 const attachedDeniedTries = 2
 
 // Compare reports whether the comparison is over. If it finds a reason for a gap, it records gap with the cause.
-func (a *AttachedPartition) Compare(ctx context.Context, p slot.Partition, gap checkpoint.Gap) bool {
+func (a *AttachedPartition) Compare(ctx context.Context, p catalog.Partition, gap checkpoint.Gap) bool {
 	obsolete := false // the partition was detached or attached again, or the relay has yielded the slot
 	isObsolete := func() bool {
 		obsolete = obsolete || !slices.Contains(a.Published().PendingPartitions(), p)
@@ -69,7 +69,7 @@ func (a *AttachedPartition) Compare(ctx context.Context, p slot.Partition, gap c
 }
 
 // AwaitsBackfill reports whether a backfill is due that may publish rows of the partition.
-func (a *AttachedPartition) AwaitsBackfill(p slot.Partition) bool {
+func (a *AttachedPartition) AwaitsBackfill(p catalog.Partition) bool {
 	return a.Gaps.Any(func(g checkpoint.Gap) bool {
 		listed := p.Root
 		if g.OfPartition {

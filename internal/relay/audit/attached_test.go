@@ -9,17 +9,17 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/dedup"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
-var importedPartition = slot.Partition{OID: 12, Root: 11, Link: 700}
+var importedPartition = catalog.Partition{OID: 12, Root: 11, Link: 700}
 
 // comparingPartition returns a check for a ready relay with importedPartition pending.
 func comparingPartition() *AttachedPartition {
 	relay := comparing(AdvancedSlot{})
-	published := &slot.Published{Tables: []slot.PublishedTable{{Attached: &slot.Attachments{Pending: []slot.Partition{importedPartition}}}}}
+	published := &catalog.Published{Tables: []catalog.PublishedTable{{Attached: &catalog.Attachments{Pending: []catalog.Partition{importedPartition}}}}}
 	return &AttachedPartition{
-		Gaps: relay.Gaps, Log: relay.Log, Relay: relay.Relay, CheckpointOff: relay.CheckpointOff, Published: func() *slot.Published { return published },
+		Gaps: relay.Gaps, Log: relay.Log, Relay: relay.Relay, CheckpointOff: relay.CheckpointOff, Published: func() *catalog.Published { return published },
 	}
 }
 
@@ -43,9 +43,9 @@ func TestI9AttachedPartition(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			a, missing, began := comparingPartition(), c.first, time.Now()
-			a.CountMissing = func(context.Context, slot.Partition) (int64, error) {
+			a.CountMissing = func(context.Context, catalog.Partition) (int64, error) {
 				if c.yields {
-					a.Published = func() *slot.Published { return nil }
+					a.Published = func() *catalog.Published { return nil }
 				}
 				defer func() { missing = c.then }()
 				return missing, c.err

@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // missingTries is how often the comparison is tried: for about ten minutes in which the relay is ready. While it is
@@ -35,7 +35,7 @@ func comesLater(err error) bool {
 
 // noRight says that this relay may not compare: it runs without, as without other rights that protect.
 func noRight(err error) bool {
-	return errors.Is(err, slot.ErrDenied) || pg.SQLState(err) == pgerrcode.InsufficientPrivilege || client.IsDenied(err)
+	return errors.Is(err, catalog.ErrDenied) || pg.SQLState(err) == pgerrcode.InsufficientPrivilege || client.IsDenied(err)
 }
 
 // comparison counts the rows that Kafka lacks, with retries.

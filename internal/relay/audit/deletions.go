@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -50,7 +50,7 @@ func (d *Deletions) Forget() { d.counted.At, d.newest, d.kept = 0, nil, nil }
 
 // Count takes a count if one is due. It stores the count once settled has passed the WAL's end of that time. Below
 // settled, all events are published, and the publication is known to have been complete.
-func (d *Deletions) Count(ctx context.Context, now time.Time, published *slot.Published, settled pglogrepl.LSN) {
+func (d *Deletions) Count(ctx context.Context, now time.Time, published *catalog.Published, settled pglogrepl.LSN) {
 	ctx, cancel := context.WithTimeout(ctx, continuity.StoreTimeout)
 	defer cancel()
 	var err error
@@ -82,7 +82,7 @@ func (d *Deletions) Count(ctx context.Context, now time.Time, published *slot.Pu
 // LastCount returns the count of a clean stop, with the rows that were published last. The regular counts lag by
 // seconds, and after a dump only these rows show where publishing ended. It is nil if they are stored already, or
 // if an open transaction may have rows with lower numbers.
-func (d *Deletions) LastCount(ctx context.Context, published *slot.Published) *checkpoint.Deletions {
+func (d *Deletions) LastCount(ctx context.Context, published *catalog.Published) *checkpoint.Deletions {
 	newest := d.newestRows(ctx)
 	if len(newest) == 0 || d.counted.At == 0 && slices.Equal(newest, d.kept) {
 		return nil

@@ -7,7 +7,7 @@ import (
 
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // NewestRows are what the newest event of each table says. Once everything is published that was
@@ -35,7 +35,7 @@ func (n *NewestRows) Saw(c *decoder.Change, table uint32) {
 	row.relation, row.ends, row.values = c.Relation, row.ends[:0], row.values[:0]
 	for i := range c.New {
 		if v := &c.New[i]; v.Kind == decoder.Text {
-			row.values = append(row.values, v.Data[:min(len(v.Data), slot.ValueDigestBytes)]...)
+			row.values = append(row.values, v.Data[:min(len(v.Data), tablescan.ValueDigestBytes)]...)
 			row.ends = append(row.ends, len(row.values))
 		} else {
 			row.ends = append(row.ends, -1)
@@ -64,12 +64,12 @@ func (n *NewestRows) numbered(tables []string, column func(table string) string)
 		for at, end := range row.ends {
 			name := row.relation.Columns[at].Name
 			if end < 0 {
-				last.Says[name] = slot.ValueDigest(nil)
+				last.Says[name] = tablescan.ValueDigest(nil)
 				continue
 			}
 			value := row.values[begin:end:end]
 			begin = end
-			last.Says[name] = slot.ValueDigest(value)
+			last.Says[name] = tablescan.ValueDigest(value)
 			if name == last.Column {
 				number, err := strconv.ParseInt(string(value), 10, 64)
 				last.Number, found = number, err == nil

@@ -14,7 +14,8 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/dedup"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Options are what a Job uses besides its rows.
@@ -153,8 +154,8 @@ func (j *Job) narrow(ctx context.Context, t *Table) error {
 	if (j.WasPublished() || j.ofAnyAge() || j.manual()) && j.Wanted.From.IsZero() {
 		return nil // everything that Kafka lacks is wanted
 	}
-	by := slot.Narrowing{Rows: j.oldest().Recent, Copied: j.fromDump(), All: j.Wanted.All, From: j.Wanted.From}
-	if by.From.IsZero() && slices.ContainsFunc(j.rows.Tables(), func(former *slot.Definition) bool { return former.Was == t.def.Table }) {
+	by := tablescan.Narrowing{Rows: j.oldest().Recent, Copied: j.fromDump(), All: j.Wanted.All, From: j.Wanted.From}
+	if by.From.IsZero() && slices.ContainsFunc(j.rows.Tables(), func(former *catalog.Definition) bool { return former.Was == t.def.Table }) {
 		// It replaced the table that was published last, so all its rows are newer than that table's anchor.
 		t.Anchored = t.Anchored || t.NeverTruncated
 		return nil
@@ -165,9 +166,9 @@ func (j *Job) narrow(ctx context.Context, t *Table) error {
 	switch known, err := j.rows.Narrow(ctx, t.def, by); {
 	case err != nil:
 		return err
-	case known == slot.Unknown && j.Scan.Whole != nil:
+	case known == tablescan.Unknown && j.Scan.Whole != nil:
 		return j.refuseIfExpired(ctx, t.def)
-	case known == slot.ByNumber && (t.NeverTruncated || by.Copied):
+	case known == tablescan.ByNumber && (t.NeverTruncated || by.Copied):
 		t.Anchored = true // a truncated table may have been reloaded without its newer rows
 	}
 	return nil
@@ -175,7 +176,7 @@ func (j *Job) narrow(ctx context.Context, t *Table) error {
 
 // refuseIfExpired returns an UndecidedError if Kafka has deleted records: the backfill could then publish
 // everything that was ever written to the table again.
-func (j *Job) refuseIfExpired(ctx context.Context, table *slot.Definition) error {
+func (j *Job) refuseIfExpired(ctx context.Context, table *catalog.Definition) error {
 	first, err := j.opt.Kafka.OffsetsSince(ctx, *j.Scan.Whole)
 	if err != nil {
 		return err
@@ -198,7 +199,7 @@ var chooseRows = problem.Do(`%q counts the events that Kafka lacks; %q publishes
 // refuseIfNewerExpired is refuseIfExpired for the rows after the last one that is known as published. That
 // knowledge lags unless the relay stopped cleanly, so only Kafka shows whether they were published, and only
 // while it keeps records of their age.
-func (j *Job) refuseIfNewerExpired(ctx context.Context, table *slot.Definition, oldest time.Time) error {
+func (j *Job) refuseIfNewerExpired(ctx context.Context, table *catalog.Definition, oldest time.Time) error {
 	if j.Scan.Whole == nil {
 		return nil
 	}

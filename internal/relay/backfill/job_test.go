@@ -16,7 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // store is a server whose delete counter is in the life "now".
@@ -42,43 +43,43 @@ type unusedRows = Rows
 // tables is a snapshot. It records what it is told of the rows published last.
 type tables struct {
 	unusedRows
-	defs     []*slot.Definition
-	anchors  map[string]slot.Anchor // by table name
-	narrowed map[string]slot.Narrowed
+	defs     []*catalog.Definition
+	anchors  map[string]tablescan.Anchor // by table name
+	narrowed map[string]tablescan.Narrowed
 
 	newer *time.Time // when the oldest row after the numbered one was written
 
 	anchoredBy, narrowedBy []string
 }
 
-func definition(oid uint32, name string) *slot.Definition {
-	return &slot.Definition{Table: slot.Table{Schema: "public", Name: name}, OID: oid}
+func definition(oid uint32, name string) *catalog.Definition {
+	return &catalog.Definition{Table: catalog.Table{Schema: "public", Name: name}, OID: oid}
 }
 
 // outbox is a table that has its rows from before the gap.
 func outbox() *tables {
 	return &tables{
-		defs:    []*slot.Definition{definition(16384, "outbox_events")},
-		anchors: map[string]slot.Anchor{"outbox_events": {Older: true, Kept: true, NeverTruncated: true}},
+		defs:    []*catalog.Definition{definition(16384, "outbox_events")},
+		anchors: map[string]tablescan.Anchor{"outbox_events": {Older: true, Kept: true, NeverTruncated: true}},
 	}
 }
 
-func (s *tables) Tables() []*slot.Definition                 { return s.defs }
-func (*tables) Start() pglogrepl.LSN                         { return 100 }
-func (*tables) Refused(Selection) *problem.Error             { return nil }
-func (*tables) Beyond() string                               { return "" }
-func (*tables) Emptied(Selection) *problem.Error             { return nil }
-func (*tables) Unread(context.Context) ([]slot.Table, error) { return nil, nil }
+func (s *tables) Tables() []*catalog.Definition                 { return s.defs }
+func (*tables) Start() pglogrepl.LSN                            { return 100 }
+func (*tables) Refused(Selection) *problem.Error                { return nil }
+func (*tables) Beyond() string                                  { return "" }
+func (*tables) Emptied(Selection) *problem.Error                { return nil }
+func (*tables) Unread(context.Context) ([]catalog.Table, error) { return nil, nil }
 
-func (s *tables) Anchor(_ context.Context, def *slot.Definition, recent []string) (slot.Anchor, error) {
+func (s *tables) Anchor(_ context.Context, def *catalog.Definition, recent []string) (tablescan.Anchor, error) {
 	s.anchoredBy = recent
 	return s.anchors[def.Name], nil
 }
 
-func (s *tables) Narrow(_ context.Context, def *slot.Definition, by slot.Narrowing) (slot.Narrowed, error) {
+func (s *tables) Narrow(_ context.Context, def *catalog.Definition, by tablescan.Narrowing) (tablescan.Narrowed, error) {
 	s.narrowedBy = by.Rows
 	if s.newer != nil {
-		return slot.ByNumber, by.CheckNewer(*s.newer, false)
+		return tablescan.ByNumber, by.CheckNewer(*s.newer, false)
 	}
 	return s.narrowed[def.Name], nil
 }
@@ -158,14 +159,14 @@ func TestI9AnchorsOfSeveralTables(t *testing.T) {
 		"a successor, without an anchor": {successor: true},
 	} {
 		rows := &tables{
-			defs:    []*slot.Definition{definition(1, "archive"), definition(2, "outbox")},
-			anchors: map[string]slot.Anchor{"archive": {NeverTruncated: true}, "outbox": {NeverTruncated: !tt.truncated}},
+			defs:    []*catalog.Definition{definition(1, "archive"), definition(2, "outbox")},
+			anchors: map[string]tablescan.Anchor{"archive": {NeverTruncated: true}, "outbox": {NeverTruncated: !tt.truncated}},
 		}
 		if tt.successor {
 			rows.defs[0].Was = rows.defs[1].Table
 		}
 		if tt.anchored {
-			rows.narrowed = map[string]slot.Narrowed{"archive": slot.ByNumber}
+			rows.narrowed = map[string]tablescan.Narrowed{"archive": tablescan.ByNumber}
 		}
 		if v := concludeDeclared(t, &store{}, rows, true, checkpoint.Gap{Reason: checkpoint.AnotherCluster}); (v.Doubt == nil) != tt.proven {
 			t.Errorf("%s: verdict %+v", name, v)

@@ -7,7 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Plan is one backfill: the gaps that it fills together, and the rows that it publishes for them.
@@ -22,7 +22,7 @@ type Plan struct {
 
 // Selection limits which rows are published. The zero value selects all.
 type Selection struct {
-	Tables map[string]bool // by slot.Definition.PublishedAs
+	Tables map[string]bool // by catalog.Definition.PublishedAs
 	OIDs   map[uint32]bool // the same tables, which may have been renamed
 	// Partitions, unless nil, are the OIDs of the only partitions that are read of these tables.
 	Partitions []uint32
@@ -63,7 +63,7 @@ func selectTables(gaps ...checkpoint.Gap) Selection {
 }
 
 // HasTable reports whether the table's rows are selected.
-func (s Selection) HasTable(table *slot.Definition) bool {
+func (s Selection) HasTable(table *catalog.Definition) bool {
 	name := table.PublishedAs().String()
 	if s.Unread[name] != nil || slices.Contains(s.Postponed, table.String()) {
 		return false

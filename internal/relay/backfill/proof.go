@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Evidence is what is known about rows deleted since the gaps began. The only proof that none was is the server's
@@ -37,7 +37,7 @@ type Table struct {
 	// NeverTruncated says that the counter has seen every removal.
 	NeverTruncated bool
 
-	def *slot.Definition
+	def *catalog.Definition
 }
 
 // Counter is what the server's statistics say of the time since the gaps began.

@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // outOfReach returns a doubt if events of the gaps may be in a table or partition that the snapshot does
@@ -143,7 +143,7 @@ func (j *Job) gonePartitions(ctx context.Context) (*problem.Error, error) {
 	call, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	tables, published := j.rows.Tables(), j.WasPublished()
-	gone, err := j.opt.Store.GonePartitions(call, slot.OIDsOf(tables))
+	gone, err := j.opt.Store.GonePartitions(call, catalog.OIDsOf(tables))
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +175,7 @@ func (j *Job) gonePartitions(ctx context.Context) (*problem.Error, error) {
 	case unknown:
 		doubt.Text = "walpost cannot determine which partitions there were when the gap began, and a dropped one may have had rows"
 	case published && slices.ContainsFunc(j.Gaps, func(gap checkpoint.Gap) bool { return gap.PartitionsDropped }) &&
-		slices.ContainsFunc(tables, func(def *slot.Definition) bool { return def.Partitioned }):
+		slices.ContainsFunc(tables, func(def *catalog.Definition) bool { return def.Partitioned }):
 		doubt.Text = "partitions were dropped, or rewritten, after their rows were published: these may be missing now"
 	default:
 		return nil, nil
@@ -263,7 +263,7 @@ func (j *Job) unconfiguredTable(ctx context.Context, gap checkpoint.Gap, table s
 
 // newRowsSQL is a query for the operator that finds rows written by a transaction or later ones.
 func newRowsSQL(table, xid string) string {
-	if t, err := slot.ParseTable(table); err == nil { // the name comes from walpost.gap
+	if t, err := catalog.ParseTable(table); err == nil { // the name comes from walpost.gap
 		table = t.String()
 	} else {
 		table = pg.QuoteIdent(table)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // reachSample is a database in which a gap's events may be out of a backfill's reach.
@@ -18,19 +18,19 @@ type reachSample struct {
 
 	gap       checkpoint.Gap
 	gone      []checkpoint.GonePartition
-	unread    []slot.Table
+	unread    []catalog.Table
 	others    []checkpoint.OtherSlot
 	unchecked bool // an unconfigured table cannot be checked for new rows
 }
 
-func (reachSample) Refused(Selection) *problem.Error               { return nil }
-func (reachSample) Beyond() string                                 { return "" }
-func (reachSample) Emptied(Selection) *problem.Error               { return nil }
-func (reachSample) Above(context.Context, string) (string, error)  { return "", nil }
-func (s reachSample) Unread(context.Context) ([]slot.Table, error) { return s.unread, nil }
+func (reachSample) Refused(Selection) *problem.Error                  { return nil }
+func (reachSample) Beyond() string                                    { return "" }
+func (reachSample) Emptied(Selection) *problem.Error                  { return nil }
+func (reachSample) Above(context.Context, string) (string, error)     { return "", nil }
+func (s reachSample) Unread(context.Context) ([]catalog.Table, error) { return s.unread, nil }
 
-func (reachSample) Tables() []*slot.Definition {
-	return []*slot.Definition{{Table: slot.Table{Schema: "public", Name: "outbox"}, Partitioned: true}}
+func (reachSample) Tables() []*catalog.Definition {
+	return []*catalog.Definition{{Table: catalog.Table{Schema: "public", Name: "outbox"}, Partitioned: true}}
 }
 
 func (s reachSample) Written(context.Context, string, string, bool) (written, known bool, err error) {
@@ -57,7 +57,7 @@ func withReachDoubts(doubts map[string]Verdict) map[string]Verdict {
 		"swapped_while_streaming": {gap: checkpoint.Gap{Reason: checkpoint.PublicationChanged, Replaced: younger.Younger, Others: old}},
 		"history_lost":            {gap: checkpoint.Gap{Reason: checkpoint.CheckpointMissing}},
 		"table_younger":           {gap: younger},
-		"table_namesake":          {gap: younger, unread: []slot.Table{{Schema: "public", Name: "old"}}},
+		"table_namesake":          {gap: younger, unread: []catalog.Table{{Schema: "public", Name: "old"}}},
 		"partition_detached":      {gone: []checkpoint.GonePartition{{Parent: "public.outbox", Name: "public.part", Detached: true}}},
 		"partition_dropped":       {gone: []checkpoint.GonePartition{{Name: "public.part"}}},
 		"partition_truncated":     {gone: []checkpoint.GonePartition{{Name: "public.part", Emptied: true}}},

@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // expiredTopic is a Kafka whose only topic has deleted all its records.
@@ -27,7 +27,7 @@ func (reachSample) Load(context.Context) (*checkpoint.Checkpoint, error) {
 	return &checkpoint.Checkpoint{Tables: []string{"1 public.outbox"}}, nil
 }
 
-func (reachSample) Survey(context.Context, *slot.Definition) (Survey, error) {
+func (reachSample) Survey(context.Context, *catalog.Definition) (Survey, error) {
 	return Survey{Topics: map[string]bool{"orders": true}}, nil
 }
 

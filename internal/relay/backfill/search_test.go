@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Load returns a checkpoint that knows an earlier table named restored.
@@ -21,7 +21,7 @@ func (*store) Load(context.Context) (*checkpoint.Checkpoint, error) {
 	return &checkpoint.Checkpoint{Tables: []string{"1 public.restored"}}, nil
 }
 
-func (*tables) Survey(context.Context, *slot.Definition) (Survey, error) { return Survey{}, nil }
+func (*tables) Survey(context.Context, *catalog.Definition) (Survey, error) { return Survey{}, nil }
 
 // surveyed is a snapshot whose rows belong to the topic t.
 type surveyed struct {
@@ -31,7 +31,7 @@ type surveyed struct {
 
 func (surveyed) Above(context.Context, string) (string, error) { return "", nil }
 
-func (s surveyed) Survey(_ context.Context, def *slot.Definition) (Survey, error) {
+func (s surveyed) Survey(_ context.Context, def *catalog.Definition) (Survey, error) {
 	return Survey{Topics: map[string]bool{"t": true}, Written: s.written[def.Name], Stamped: time.Now(), LacksZone: def.Name == "local"}, nil
 }
 
@@ -72,7 +72,7 @@ func TestSearchBeforeSending(t *testing.T) {
 		"in an unknown zone":              {"local", time.Hour, steady{retained{end - 7200, dedup.TopicInfo{Keeps: 2 * time.Hour}}, end}, false, true},
 		"too many records":                {"new", 30 * day, steady{end: end}, false, false},
 	} {
-		rows := surveyed{&tables{defs: []*slot.Definition{definition(2, tt.table), definition(3, "signup")}}, map[string]time.Time{"signup": time.Now()}}
+		rows := surveyed{&tables{defs: []*catalog.Definition{definition(2, tt.table), definition(3, "signup")}}, map[string]time.Time{"signup": time.Now()}}
 		if tt.age != untimed {
 			rows.written[tt.table] = time.Now().Add(-tt.age)
 		}

@@ -13,6 +13,8 @@ import (
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Source is the outbox tables, as a backfill reads them.
@@ -31,38 +33,38 @@ type Source interface {
 // ErrOlder says that PostgreSQL cannot give a snapshot of the tables yet.
 var ErrOlder = errors.New("an older transaction is still running; streaming continues meanwhile")
 
-// Snapshot is the part of slot.Snapshot that publishing needs, with the tables to read.
+// Snapshot is the part of tablescan.Snapshot that publishing needs, with the tables to read.
 type Snapshot interface {
 	// History is the position at which the tables are seen.
 	History() slot.History
 	// Start is where the stream will begin. It is not after History.
 	Start() pglogrepl.LSN
 	Taken() time.Time
-	Tables() []*slot.Definition
-	Rows(ctx context.Context, table *slot.Definition, each func(row [][]byte, long *slot.Long) error) error
+	Tables() []*catalog.Definition
+	Rows(ctx context.Context, table *catalog.Definition, each func(row [][]byte, long *tablescan.Long) error) error
 	Close(context.Context)
 }
 
-// Rows is a snapshot of rows that may be missing from Kafka. slot.Snapshot documents most methods.
+// Rows is a snapshot of rows that may be missing from Kafka. tablescan.Snapshot documents most methods.
 type Rows interface {
 	Snapshot
-	Anchor(ctx context.Context, table *slot.Definition, recent []string) (slot.Anchor, error)
-	Narrow(ctx context.Context, table *slot.Definition, by slot.Narrowing) (slot.Narrowed, error)
+	Anchor(ctx context.Context, table *catalog.Definition, recent []string) (tablescan.Anchor, error)
+	Narrow(ctx context.Context, table *catalog.Definition, by tablescan.Narrowing) (tablescan.Narrowed, error)
 	Above(ctx context.Context, table string) (string, error)
 	Written(ctx context.Context, oid, name string, asked bool) (written, known bool, err error)
-	Replaced(ctx context.Context, mark string, tables []*slot.Definition) ([]slot.Table, error)
+	Replaced(ctx context.Context, mark string, tables []*catalog.Definition) ([]catalog.Table, error)
 	// Emptied describes rows that Rows left out because they have lost their payloads, or is nil.
 	Emptied(Selection) *problem.Error
 	// Survey reads the rows that Rows would return, to find out where Kafka may have them.
-	Survey(ctx context.Context, table *slot.Definition) (Survey, error)
+	Survey(ctx context.Context, table *catalog.Definition) (Survey, error)
 	// TimeColumn returns the column that records when a row was written.
-	TimeColumn(ctx context.Context, table *slot.Definition) (slot.TimeColumn, error)
+	TimeColumn(ctx context.Context, table *catalog.Definition) (tablescan.TimeColumn, error)
 	// Refused describes a selected table that cannot or must not be read, or is nil.
 	Refused(Selection) *problem.Error
 	// Beyond names the records that a connector publishes besides the outbox's events, or is empty.
 	Beyond() string
 	// Unread returns the published tables that have an outbox's columns and are not read.
-	Unread(ctx context.Context) ([]slot.Table, error)
+	Unread(ctx context.Context) ([]catalog.Table, error)
 }
 
 // Store is the part of checkpoint.Store that a backfill uses.

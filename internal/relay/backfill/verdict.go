@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Verdict ends a backfill for some of its gaps. Either Proof or Doubt is set.
@@ -61,7 +61,7 @@ type Conclusion struct {
 // Conclude checks for each gap whether the published rows were all that it can have had. declared is Evidence.Declared.
 func (j *Job) Conclude(ctx context.Context, result Result, declared bool) (_ *Conclusion, err error) {
 	c := &Conclusion{
-		opt: j.opt, tables: append(slot.OIDsOf(j.rows.Tables()), oidsOfGaps(j.Gaps...)...), declared: declared,
+		opt: j.opt, tables: append(catalog.OIDsOf(j.rows.Tables()), oidsOfGaps(j.Gaps...)...), declared: declared,
 		summary: stored.Summary{Events: result.Published, Rows: result.Rows}, beyond: j.rows.Beyond(),
 	}
 	if from := j.Wanted.From; from.IsZero() {

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func outcomeOf(v Verdict) string {
@@ -74,7 +74,7 @@ func (plainTables) Written(context.Context, string, string, bool) (bool, bool, e
 	return true, true, nil
 }
 
-func gapOfTable(def *slot.Definition) checkpoint.Gap {
+func gapOfTable(def *catalog.Definition) checkpoint.Gap {
 	return checkpoint.Gap{
 		ID: int64(def.OID), To: 50, Reason: checkpoint.PublicationChanged, Only: true, NewTables: true, CountedIn: "now", Deleted: new(int64(90)),
 		Tables: []string{def.String()}, Entries: []string{stored.Table{OID: def.OID, Name: def.String()}.String()},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Prior is what is known before a replication session.
@@ -224,7 +225,7 @@ func (b *Prior) reconnect(found slot.Found) (Start, error) {
 	}
 	switch {
 	case b.SystemID != found.SystemID:
-		return Start{}, &slot.Error{
+		return Start{}, &catalog.Error{
 			Kind:     slot.ErrForeign,
 			Text:     fmt.Sprintf("the server belongs to another database cluster: system identifier %s, was %s", found.SystemID, b.SystemID),
 			HintText: "if the database was moved or upgraded on purpose, restart walpost",

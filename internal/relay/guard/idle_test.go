@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestReleaseWithAnEmptyTable(t *testing.T) {
@@ -27,9 +28,9 @@ func TestReleaseWithAnEmptyTable(t *testing.T) {
 		return counted
 	})
 	for names, want := range map[string]bool{"busy unused": false, "busy counted": false, "busy uncounted": true, "busy deleting": true, "unused counted": true} {
-		var tables []slot.Table
+		var tables []catalog.Table
 		for name := range strings.FieldsSeq(names) {
-			tables = append(tables, slot.Table{Schema: "public", Name: name})
+			tables = append(tables, catalog.Table{Schema: "public", Name: name})
 		}
 		_, err := PlanRelease(t.Context(), conn, conn, &slot.Info{Name: "orders", SystemID: "7"}, tables)
 		if _, refused := errors.AsType[Refusal](err); refused != want || !refused && err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Refusal says why a slot is not released: its events may be nowhere else.
@@ -31,7 +32,7 @@ type Plan struct {
 
 // PlanRelease looks whether the tables can take the place of the slot, and changes nothing. conn moves
 // the slot. own reads the outbox tables, and writes those of walpost. No relay may use the slot.
-func PlanRelease(ctx context.Context, conn, own *pgx.Conn, info *slot.Info, tables []slot.Table) (*Plan, error) {
+func PlanRelease(ctx context.Context, conn, own *pgx.Conn, info *slot.Info, tables []catalog.Table) (*Plan, error) {
 	left, err := checkpoint.Read(ctx, own, info.Name)
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, pg.Describe(err)
@@ -63,7 +64,7 @@ func PlanRelease(ctx context.Context, conn, own *pgx.Conn, info *slot.Info, tabl
 	return &Plan{From: left.LSN, To: end, conn: conn, own: own, slot: info.Name, publishedBefore: left.PublishedBefore, endedBefore: before}, nil
 }
 
-func refuseEmpty(t slot.Table) error {
+func refuseEmpty(t catalog.Table) error {
 	return Refusal(t.String() + " is empty, so its events may exist only in the WAL")
 }
 
@@ -74,7 +75,7 @@ select $1::text::regclass::oid, bool_or(pg_relation_size(relid) > 0), bool_or(pg
 
 // isIdle reports whether an empty table is that of an idle tenant. Its blocks show a recent row at once, whereas the
 // statistics lag. Release finds the rows that a vacuum has removed since, if the checkpoint counts the table's deletions.
-func isIdle(ctx context.Context, conn *pgx.Conn, t slot.Table, left *checkpoint.Checkpoint) bool {
+func isIdle(ctx context.Context, conn *pgx.Conn, t catalog.Table, left *checkpoint.Checkpoint) bool {
 	var oid uint32
 	var hasBlocks, hadRows bool
 	err := conn.QueryRow(ctx, writtenSQL, pg.QuoteQualified(t.Schema, t.Name)).Scan(&oid, &hasBlocks, &hadRows)

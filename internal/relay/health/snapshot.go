@@ -102,7 +102,7 @@ type Snapshot struct {
 	SlotTook      time.Duration
 	Cursor        *checkpoint.Cursor // nil with a slot, and before the first session
 	PublicationOK *bool              // nil before the first check
-	Publication   string             // the mark of the publication as last seen; see slot.Published
+	Publication   string             // the mark of the publication as last seen; see catalog.Published
 }
 
 // Conditions are the facts of a Snapshot that only Judge reads. The zero value is a relay without any obstacle.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // NarrowHint is the hint for a wide publication.
@@ -13,12 +13,12 @@ const NarrowHint = "switch to a publication that names only the outbox tables: s
 
 // IsWide reports whether a publication covers the outbox as one of all tables, or of a whole schema. The relay does not
 // stream large transactions then, because it would have to hold their rows. p may be nil.
-func IsWide(p *slot.Published) bool {
-	return p != nil && (p.AllTables || slices.ContainsFunc(p.Tables, func(t slot.PublishedTable) bool { return t.Membership == 0 }))
+func IsWide(p *catalog.Published) bool {
+	return p != nil && (p.AllTables || slices.ContainsFunc(p.Tables, func(t catalog.PublishedTable) bool { return t.Membership == 0 }))
 }
 
 // WidePublication is the warning about a publication for which IsWide is true.
-func WidePublication(p *slot.Published) error {
+func WidePublication(p *catalog.Published) error {
 	scope := "a whole schema"
 	if p.AllTables {
 		scope = "all tables"

@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -60,7 +60,7 @@ func (r *Runner) recordFailure(j *Job, f *failures, err error) time.Duration {
 
 // isDenied reports whether an error means that the role lacks a privilege, or cannot use walpost's tables.
 func isDenied(err error) bool {
-	return pg.SQLState(err) == pgerrcode.InsufficientPrivilege || errors.Is(err, slot.ErrDenied) || errors.Is(err, checkpoint.ErrNoStore)
+	return pg.SQLState(err) == pgerrcode.InsufficientPrivilege || errors.Is(err, catalog.ErrDenied) || errors.Is(err, checkpoint.ErrNoStore)
 }
 
 // findings returns the finding for a job that keeps failing, or nil.

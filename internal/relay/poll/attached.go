@@ -8,12 +8,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // attachedCheck is the state of the periodic check for attached partitions, whose rows the cursor may have passed.
 type attachedCheck struct {
 	conn *pgx.Conn // the scanner's
-	last *slot.Published
+	last *catalog.Published
 	at   time.Time
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Check returns why Open would refuse the table or the cursor, and changes nothing. It uses opt's Cursor, Table, Marks, Fits and Key.
@@ -28,7 +29,7 @@ func Check(ctx context.Context, conn *pgx.Conn, opt Options) error {
 // checkedReader is newReader, but blames --mark-column if the cursor was created with another one.
 func checkedReader(ctx context.Context, conn *pgx.Conn, opt Options) (reader, *scan.Table, error) {
 	r, t, err := newReader(ctx, conn, opt)
-	if errors.Is(err, slot.ErrTable) { // the table may lack only what the wrong --mark-column needs
+	if errors.Is(err, catalog.ErrTable) { // the table may lack only what the wrong --mark-column needs
 		c, readErr := readCursor(ctx, conn, opt.Cursor)
 		if readErr == nil && c.outbox == opt.Table.String() && c.markColumn != opt.Marks {
 			err = otherMarks(opt.Cursor, c.markColumn, opt.Marks)
@@ -80,7 +81,7 @@ func (c storedCursor) checkDatabase(ctx context.Context, conn *pgx.Conn, name st
 	if c.systemID == systemID {
 		differs = "same cluster, different OID"
 	}
-	return &slot.Error{
+	return &catalog.Error{
 		Kind: slot.ErrForeign,
 		Text: fmt.Sprintf("cursor %q was created in another database (%s): its transaction ids may not be valid here", name, differs),
 		HintText: fmt.Sprintf("after pg_upgrade, or in a database created from a template, the ids remain valid: update walpost.poll_cursor set system_identifier = %s, "+
@@ -102,15 +103,15 @@ func needsPrimary(err error) error {
 }
 
 func otherMarks(name, madeWith, marks string) error {
-	return &slot.Error{
-		Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q was created with --mark-column %q, not %q", name, madeWith, marks),
+	return &catalog.Error{
+		Kind: catalog.ErrUnfit, Text: fmt.Sprintf("cursor %q was created with --mark-column %q, not %q", name, madeWith, marks),
 		Fix: problem.Do("use the original --mark-column, or recreate the cursor: delete from walpost.poll_cursor where source = %s; "+
 			"then run %q, which records what may be missing", pg.QuoteLiteral(name), walpost.InitPoll),
 	}
 }
 
 func foreignXIDsError(name string, at time.Time) error {
-	return &slot.Error{
+	return &catalog.Error{
 		Kind:     slot.ErrForeign,
 		Text:     fmt.Sprintf("cursor %q has transaction ids of another server, as after a dump or logical replication: cannot determine which rows were published", name),
 		HintText: republishHint(at),

@@ -14,22 +14,23 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
 	"github.com/walpost/walpost/internal/relay/poll/window"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // findTable returns the definition of the table, if its columns make an event.
-func findTable(ctx context.Context, conn *pgx.Conn, opt Options) (*slot.Definition, error) {
-	def, err := slot.FindTable(ctx, conn, opt.Table)
+func findTable(ctx context.Context, conn *pgx.Conn, opt Options) (*catalog.Definition, error) {
+	def, err := catalog.FindTable(ctx, conn, opt.Table)
 	if err != nil {
 		return nil, err
 	}
 	if def != nil {
 		return def, def.Check(opt.Fits)
 	}
-	if err := slot.Moved(ctx, conn, opt.Table); err != nil {
+	if err := catalog.Moved(ctx, conn, opt.Table); err != nil {
 		return nil, err
 	}
-	return nil, &slot.Error{Kind: slot.ErrTable, Text: "table " + opt.Table.String() + " does not exist",
+	return nil, &catalog.Error{Kind: catalog.ErrTable, Text: "table " + opt.Table.String() + " does not exist",
 		Fix: problem.Do("name it with --table, or run %q", walpost.InitPoll.And(walpost.InitCreateTable))}
 }
 
@@ -65,9 +66,9 @@ select coalesce(attnum, 0)::smallint, coalesce(format_type(atttypid, -1), ''), a
   from (select $1::bigint::oid) c (oid) left join pg_attribute on attrelid = c.oid and attname = $3 and attnum > 0`
 
 // Columns inspects a table, and refuses one that "walpost init" cannot prepare. markColumn may be empty.
-func Columns(ctx context.Context, conn *pgx.Conn, def *slot.Definition, markColumn string) (o Outbox, err error) {
+func Columns(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, markColumn string) (o Outbox, err error) {
 	o.Definition = def
-	o.Number, o.Written, err = slot.NumberColumns(ctx, conn, def)
+	o.Number, o.Written, err = tablescan.NumberColumns(ctx, conn, def)
 	if err != nil {
 		return o, err
 	}
@@ -97,8 +98,8 @@ func Columns(ctx context.Context, conn *pgx.Conn, def *slot.Definition, markColu
 
 var seeTheTable = problem.Plain(`see "The table" in docs/polling.md`)
 
-func unpollable(def *slot.Definition, reason string, fix *problem.Remedy) error {
-	return &slot.Error{Kind: slot.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: %s", def.Table, reason), Fix: fix}
+func unpollable(def *catalog.Definition, reason string, fix *problem.Remedy) error {
+	return &catalog.Error{Kind: catalog.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: %s", def.Table, reason), Fix: fix}
 }
 
 // checkTx refuses a table in which a window could miss a row, or take two rows for one.
@@ -157,9 +158,9 @@ func (o *Outbox) CheckTransactions(ctx context.Context, conn *pgx.Conn) error {
 }
 
 // noSequenceError gives the statement that adds a sequence column to a table.
-func noSequenceError(def *slot.Definition) error {
+func noSequenceError(def *catalog.Definition) error {
 	name := "seq"
-	for slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c slot.Column) bool { return c.Name == name }) {
+	for slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c catalog.Column) bool { return c.Name == name }) {
 		name = "poll_" + name
 	}
 	column := "bigint generated always as identity unique"

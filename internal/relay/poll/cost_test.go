@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -159,7 +159,7 @@ func TestCostOfShare(t *testing.T) {
 	opt := options(t, dsn, "one")
 	opt.Marks = "published_at"
 	opt.Cursor = checkpoint.Shares(opt.Cursor, shares)[11] // that of aggregate a
-	opt.Roles = func(*slot.Definition) poll.Roles { return poll.Roles{Key: "aggregate_id"} }
+	opt.Roles = func(*catalog.Definition) poll.Roles { return poll.Roles{Key: "aggregate_id"} }
 	wantCost(t, dsn, "the relay", cost{rows: 22 * rows, blocks: 40 * rows}, func(*pgx.Conn) {
 		r := read(open(t, opt))
 		r.publish(t, 1, rows)

@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/poll/cursor"
 	"github.com/walpost/walpost/internal/relay/poll/position"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const systemIDSQL = `select coalesce(system_identifier::text, 'unknown') from pg_control_system()`
@@ -64,24 +64,24 @@ func Missing(ctx context.Context, conn *pgx.Conn, name string) error {
 			return otherNumber(name, other)
 		}
 	}
-	return &slot.Error{
-		Kind: slot.ErrTable,
+	return &catalog.Error{
+		Kind: catalog.ErrTable,
 		Text: fmt.Sprintf("there is no cursor %q in walpost.poll_cursor", name),
 		Fix:  problem.Do("run %q to create it", walpost.InitPoll),
 	}
 }
 
 // Renamed returns an error unless the cursor's table, which was called outbox, has been renamed to table.
-func Renamed(ctx context.Context, conn *pgx.Conn, name, outbox string, table slot.Table) error {
-	was, err := slot.ParseTable(outbox)
+func Renamed(ctx context.Context, conn *pgx.Conn, name, outbox string, table catalog.Table) error {
+	was, err := catalog.ParseTable(outbox)
 	if err != nil {
 		return err
 	}
-	if now, err := slot.NameNow(ctx, conn, was); err != nil || now == table {
+	if now, err := catalog.NameNow(ctx, conn, was); err != nil || now == table {
 		return err
 	}
-	return &slot.Error{
-		Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q is for table %s", name, outbox),
+	return &catalog.Error{
+		Kind: catalog.ErrUnfit, Text: fmt.Sprintf("cursor %q is for table %s", name, outbox),
 		Fix: problem.Do("use --table %s", shell.Quote(outbox)).
 			Or("if that table was renamed to %s: %s; for another table, create a separate cursor with %q",
 				table, RenameSQL(name, table), walpost.InitPoll.And(walpost.InitSlot)),
@@ -89,7 +89,7 @@ func Renamed(ctx context.Context, conn *pgx.Conn, name, outbox string, table slo
 }
 
 // RenameSQL gives a cursor the new name of its table.
-func RenameSQL(name string, table slot.Table) string {
+func RenameSQL(name string, table catalog.Table) string {
 	return "update walpost.poll_cursor set outbox = " + pg.QuoteLiteral(table.String()) + " where source = " + pg.QuoteLiteral(name)
 }
 
@@ -106,7 +106,7 @@ on conflict do nothing returning *),
 // If a checkpoint shows that the cursor existed before, the rows that were waiting become a gap (I9); the relay records
 // that gap if the checkpoint is another server's. The new positions are far from the old ones, which quarantined events
 // keep. The first is never 5 modulo 8, which older builds take for a position that a relay has confirmed.
-func CreateSQL(name string, table slot.Table, marks, systemID string) string {
+func CreateSQL(name string, table catalog.Table, marks, systemID string) string {
 	start := "pg_current_snapshot()"
 	if marks != "" {
 		start = cursor.Origin.SQL() + "::pg_snapshot"

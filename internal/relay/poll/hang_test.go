@@ -21,6 +21,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // slowly is a first look at the table that takes as long as at says.
@@ -48,7 +49,7 @@ func TestLeaseAtTheStart(t *testing.T) {
 			err := db.QueryRow(t.Context(), "select now() > $1", until).Scan(&over)
 			return err == nil && over
 		})
-		if s, err := poll.Open(t.Context(), other); !errors.Is(err, slot.ErrInUse) {
+		if s, err := poll.Open(t.Context(), other); !errors.Is(err, catalog.ErrInUse) {
 			t.Errorf("another instance got %v", err)
 			if err == nil {
 				s.Abort()

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // expect reads the rows with these versions, and gives the last one.
@@ -38,7 +39,7 @@ func TestNumberIsUsedAgain(t *testing.T) {
 				testkit.ExecOn(t, db, "alter table outbox_events alter occurred_at type timestamp")
 			}
 			if by == "id" {
-				opt.Roles = func(*slot.Definition) poll.Roles { return poll.Roles{ID: "event_id"} }
+				opt.Roles = func(*catalog.Definition) poll.Roles { return poll.Roles{ID: "event_id"} }
 			}
 			anew := func(sql string, from int) {
 				testkit.ExecOn(t, db, sql)
@@ -117,7 +118,7 @@ func TestDefaultOfTheMark(t *testing.T) {
 	_, opened := poll.Open(t.Context(), opt)
 	_, _, status := poll.Waiting(t.Context(), db, opt.Cursor, table, nil, 1)
 	for _, err := range []error{opened, status, setup.CheckMarked(t.Context(), db, table, opt.Marks)} {
-		if !errors.Is(err, slot.ErrTable) || !strings.Contains(err.Error(), "has a default") {
+		if !errors.Is(err, catalog.ErrTable) || !strings.Contains(err.Error(), "has a default") {
 			t.Fatalf("got %v", err)
 		}
 	}
@@ -127,7 +128,7 @@ func TestDefaultOfTheMark(t *testing.T) {
 	read(open(t, opt)).expect(t, "1")
 
 	testkit.ExecOn(t, db, "delete from outbox_events; alter table outbox_events alter published_at set not null")
-	if err := setup.CheckMarked(t.Context(), db, table, opt.Marks); !errors.Is(err, slot.ErrTable) {
+	if err := setup.CheckMarked(t.Context(), db, table, opt.Marks); !errors.Is(err, catalog.ErrTable) {
 		t.Errorf("a mark that cannot be null: %v", err)
 	}
 }

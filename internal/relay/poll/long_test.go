@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestRowsThatPrintLarge: a row that is small in the table, and large as text, comes in pieces. One that the server refuses to print
@@ -124,7 +124,7 @@ func TestRowThatNobodyCanRead(t *testing.T) {
 		t.Cleanup(s.Abort)
 		_, _, err = read(s).next()
 	}
-	if !errors.Is(err, slot.ErrTable) {
+	if !errors.Is(err, catalog.ErrTable) {
 		t.Fatalf("got %v", err)
 	}
 }

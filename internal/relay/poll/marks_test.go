@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // marked has an outbox whose rows have marks.
@@ -36,11 +36,11 @@ func TestOneCursorForMarks(t *testing.T) {
 	db, opt := marked(t)
 	refused := func(err error) {
 		t.Helper()
-		if !errors.Is(err, slot.ErrUnfit) || !strings.Contains(err.Error(), `"walpost.poll"`) || !strings.Contains(problem.Hint(err), "--source poll --slot walpost;") {
+		if !errors.Is(err, catalog.ErrUnfit) || !strings.Contains(err.Error(), `"walpost.poll"`) || !strings.Contains(problem.Hint(err), "--source poll --slot walpost;") {
 			t.Errorf("a second cursor for the same marks: %v, hint %q", err, problem.Hint(err))
 		}
 	}
-	second := setup.Desired{Source: setup.Marks, Slot: "second.poll", Tables: []slot.Table{table}, MarkColumn: "published_at"}
+	second := setup.Desired{Source: setup.Marks, Slot: "second.poll", Tables: []catalog.Table{table}, MarkColumn: "published_at"}
 	_, err := setup.Install(t.Context(), opt.Config, second)
 	refused(err)
 

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // inBothWays runs a test with the column tx, and with marks. sequence fills the numbers.
@@ -49,7 +50,7 @@ func (r *reader) ends(t *testing.T) error {
 func holds(t *testing.T, says string, errs ...error) (hint string) {
 	t.Helper()
 	for _, err := range errs {
-		if !errors.Is(err, slot.ErrTable) || !strings.Contains(err.Error(), says) {
+		if !errors.Is(err, catalog.ErrTable) || !strings.Contains(err.Error(), says) {
 			t.Fatalf("got %v, want %q", err, says)
 		}
 		hint = problem.Hint(err)
@@ -106,7 +107,7 @@ func TestSequenceGetsACache(t *testing.T) {
 		if err := r.ends(t); !errors.Is(err, slot.ErrClosed) {
 			t.Fatal(err)
 		}
-		_, initialised := setup.Install(t.Context(), opt.Config, polled(setup.Desired{Slot: opt.Cursor, Tables: []slot.Table{table}, MarkColumn: opt.Marks}))
+		_, initialised := setup.Install(t.Context(), opt.Config, polled(setup.Desired{Slot: opt.Cursor, Tables: []catalog.Table{table}, MarkColumn: opt.Marks}))
 		sql, _, _ := strings.Cut(holds(t, "has a cache", append(refusals(t, db, opt), initialised)...), ";")
 		testkit.ExecOn(t, db, sql)
 		read(open(t, opt)).expect(t, "1")
@@ -117,7 +118,7 @@ func TestSequenceGetsACache(t *testing.T) {
 // the migration. A tombstone that is written later is one.
 func TestPayloadIsGone(t *testing.T) {
 	inBothWays(t, func(t *testing.T, db *pgx.Conn, opt poll.Options, _ string) {
-		opt.Roles = func(*slot.Definition) poll.Roles { return poll.Roles{Payload: "payload"} }
+		opt.Roles = func(*catalog.Definition) poll.Roles { return poll.Roles{Payload: "payload"} }
 		r := read(open(t, opt))
 		testkit.ExecOn(t, db, insertManySQL, 1, 2)
 		testkit.ExecOn(t, db, "begin; alter table outbox_events drop payload; alter table outbox_events add payload jsonb")
@@ -155,8 +156,8 @@ func TestMarkIsRenamed(t *testing.T) {
 	testkit.ExecOn(t, db, strings.Replace(sql, "NEW_NAME", "sent_at", 1))
 	open(t, opt)
 
-	opt.Cursor, opt.Roles = "walpost.poll.5of8", func(*slot.Definition) poll.Roles { return poll.Roles{Key: "aggregate_id"} }
-	if _, err := poll.Open(t.Context(), opt); !errors.Is(err, slot.ErrUnfit) || !strings.HasPrefix(problem.Hint(err), "use --shares 1") {
+	opt.Cursor, opt.Roles = "walpost.poll.5of8", func(*catalog.Definition) poll.Roles { return poll.Roles{Key: "aggregate_id"} }
+	if _, err := poll.Open(t.Context(), opt); !errors.Is(err, catalog.ErrUnfit) || !strings.HasPrefix(problem.Hint(err), "use --shares 1") {
 		t.Errorf("with another number of shares: %v", err)
 	}
 }
@@ -168,7 +169,7 @@ func TestI9TablesOfWalpostDropped(t *testing.T) {
 		after := func(sql string, gap, warns bool) {
 			t.Helper()
 			testkit.ExecOn(t, db, sql)
-			result, err := setup.Install(t.Context(), opt.Config, polled(setup.Desired{Slot: opt.Cursor, Tables: []slot.Table{table}, MarkColumn: opt.Marks}))
+			result, err := setup.Install(t.Context(), opt.Config, polled(setup.Desired{Slot: opt.Cursor, Tables: []catalog.Table{table}, MarkColumn: opt.Marks}))
 			must.OK(t, err)
 			if noted := len(result.Gaps) == 1 && result.Gaps[0].Reason == checkpoint.CheckpointMissing; noted != gap || (len(result.Warnings) > 0) != warns {
 				t.Errorf("after %q: gaps %v, warning %v", sql, result.Gaps, result.Warnings)

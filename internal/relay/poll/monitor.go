@@ -9,6 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Monitor tells of the cursor what the newest session knows. There is no publication whose changes could
@@ -63,7 +64,7 @@ func (*Monitor) Run(ctx context.Context) error {
 func (*Monitor) Latest() slot.Observation { return slot.Observation{At: time.Now()} }
 
 // Expect has nothing to compare with.
-func (*Monitor) Expect(*slot.Published, *slot.Info) {}
+func (*Monitor) Expect(*catalog.Published, *slot.Info) {}
 
 // Outlast is not called: nothing changes.
 func (*Monitor) Outlast(slot.PublicationChange) {}
@@ -72,6 +73,6 @@ func (*Monitor) Outlast(slot.PublicationChange) {}
 func (*Monitor) LookBehind(context.Context, pglogrepl.LSN) error { return nil }
 
 // Root is not asked for: the only table is known.
-func (*Monitor) Root(context.Context, uint32) (root slot.Table, published, ok bool, err error) {
-	return slot.Table{}, false, false, nil
+func (*Monitor) Root(context.Context, uint32) (root catalog.Table, published, ok bool, err error) {
+	return catalog.Table{}, false, false, nil
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/walpost/walpost/internal/relay/poll/cursor"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // DefaultLease is how long the other instances wait after one has died.
@@ -26,9 +28,9 @@ type Options struct {
 	Cursor      string          // its name
 	Application string          // application_name
 	Instance    string          // who takes the lease
-	Table       slot.Table
+	Table       catalog.Table
 	// Fits says whether the table's columns make an event; may be nil.
-	Fits func(*slot.Definition) error
+	Fits func(*catalog.Definition) error
 	// Begin decides where the session begins. Nil: where the cursor is.
 	Begin slot.Begin
 	// Changed receives the result of a check for attached partitions that differs from the last. If it is nil, there are no such checks.
@@ -62,9 +64,9 @@ type Roles struct {
 }
 
 // FindRoles returns the roles of a table's columns.
-type FindRoles func(*slot.Definition) Roles
+type FindRoles func(*catalog.Definition) Roles
 
-func (find FindRoles) of(def *slot.Definition) Roles {
+func (find FindRoles) of(def *catalog.Definition) Roles {
 	if find == nil {
 		return Roles{}
 	}
@@ -143,7 +145,9 @@ func (s *Stream) resume(ctx context.Context, conn *pgx.Conn, t *scan.Table) erro
 		return err
 	}
 	if payload := s.opt.Roles.of(t.Definition).Payload; payload != "" {
-		check := func() error { return slot.RefuseEmptiedRows(ctx, conn, t.Definition, payload, pending.Unpublished) }
+		check := func() error {
+			return tablescan.RefuseEmptiedRows(ctx, conn, t.Definition, payload, pending.Unpublished)
+		}
 		if err := scan.WithoutTimeouts(ctx, conn, check); err != nil {
 			return err
 		}
@@ -152,8 +156,8 @@ func (s *Stream) resume(ctx context.Context, conn *pgx.Conn, t *scan.Table) erro
 	if err != nil {
 		return err
 	}
-	s.published = &slot.Published{ // the checkpoint keeps its mark, so that a replaced table becomes a gap
-		Publication: slot.Publication{Name: "poll", Insert: true}, Tables: []slot.PublishedTable{pinned}, SystemID: s.history.SystemID,
+	s.published = &catalog.Published{ // the checkpoint keeps its mark, so that a replaced table becomes a gap
+		Publication: catalog.Publication{Name: "poll", Insert: true}, Tables: []catalog.PublishedTable{pinned}, SystemID: s.history.SystemID,
 	}
 	if s.opt.Changed != nil && t.Partitioned && pinned.Tx != 0 { // marks find every row
 		mark, err := checkpoint.Publication(ctx, conn, s.opt.Cursor)

@@ -14,7 +14,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/proxy"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 const insertManySQL = `insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
@@ -313,12 +314,12 @@ func TestPublishedExactly(t *testing.T) {
 	})
 	r.Abort()
 	must.OK(t, long.Commit(t.Context()))
-	def, err := slot.FindTable(t.Context(), db, table)
+	def, err := catalog.FindTable(t.Context(), db, table)
 	must.OK(t, err)
-	published, err := slot.OpenCursor(t.Context(), db, def, slot.Selection{WrittenBefore: cursor.Published})
+	published, err := tablescan.OpenCursor(t.Context(), db, def, tablescan.Selection{WrittenBefore: cursor.Published})
 	must.OK(t, err)
 	var got []string
-	if _, err := published.Next(t.Context(), 10, func(row [][]byte, _ *slot.Long) error {
+	if _, err := published.Next(t.Context(), 10, func(row [][]byte, _ *tablescan.Long) error {
 		for i, c := range def.Columns {
 			if c.Name == "aggregate_id" {
 				got = append(got, string(row[i]))

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // checkShareKey refuses a share without a column that assigns rows to it. That column gives the records their key,
@@ -20,15 +20,15 @@ func checkShareKey(opt Options, column string) error {
 	if _, _, shares := checkpoint.ShareOf(opt.Cursor); shares == 1 || column != "" {
 		return nil
 	}
-	return &slot.Error{
-		Kind: slot.ErrTable, Text: "the rows of " + opt.Table.String() + " cannot be divided into shares without a mark column and an aggregate id column",
+	return &catalog.Error{
+		Kind: catalog.ErrTable, Text: "the rows of " + opt.Table.String() + " cannot be divided into shares without a mark column and an aggregate id column",
 		HintText: "set the mark column with --mark-column and the aggregate id column in postgres.tables",
 	}
 }
 
 // CheckMarks refuses a second cursor for the same marks: a row that one relay has published, and marked, is none for the other. used
 // says that only those cursors count from which a relay has polled. Shares of one cursor have different rows, if their number is the same.
-func CheckMarks(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, column string, used bool) error {
+func CheckMarks(ctx context.Context, conn *pgx.Conn, name string, table catalog.Table, column string, used bool) error {
 	if column == "" {
 		return nil
 	}
@@ -43,8 +43,8 @@ func CheckMarks(ctx context.Context, conn *pgx.Conn, name string, table slot.Tab
 		case same == cursor:
 			return otherNumber(name, other.Source)
 		default:
-			return &slot.Error{
-				Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q already uses mark column %s of table %s: with a second cursor, each relay would publish only some of the rows", other.Source, column, table),
+			return &catalog.Error{
+				Kind: catalog.ErrUnfit, Text: fmt.Sprintf("cursor %q already uses mark column %s of table %s: with a second cursor, each relay would publish only some of the rows", other.Source, column, table),
 				HintText: "to replace the other relay, reuse its cursor and quarantine: " + checkpoint.RelayFlags(other.Source) +
 					"; for a second relay that publishes all rows, add another mark column and set --mark-column to it",
 			}
@@ -57,8 +57,8 @@ func CheckMarks(ctx context.Context, conn *pgx.Conn, name string, table slot.Tab
 func otherNumber(name, other string) error {
 	cursor, _, of := checkpoint.ShareOf(name)
 	_, _, was := checkpoint.ShareOf(other)
-	return &slot.Error{
-		Kind: slot.ErrUnfit, Text: fmt.Sprintf("cursor %q was created with --shares %d, not %d", cursor, was, of),
+	return &catalog.Error{
+		Kind: catalog.ErrUnfit, Text: fmt.Sprintf("cursor %q was created with --shares %d, not %d", cursor, was, of),
 		Fix: problem.Do("use --shares %d", was).
 			Or("To change the number: empty the quarantine, close all gaps, and stop all instances; "+
 				"then delete from walpost.poll_cursor where source = %s or starts_with(source, %s); then %q",
@@ -77,8 +77,8 @@ func checkFinished(ctx context.Context, conn *pgx.Conn, name string) error {
 		return pg.Describe(err)
 	}
 	_, _, was := checkpoint.ShareOf(other)
-	return &slot.Error{
-		Kind: slot.ErrUnfit, Text: fmt.Sprintf("the number of shares cannot change: cursor %q has events in quarantine, or an open gap", other),
+	return &catalog.Error{
+		Kind: catalog.ErrUnfit, Text: fmt.Sprintf("the number of shares cannot change: cursor %q has events in quarantine, or an open gap", other),
 		Fix: problem.Do("keep the old number with %q and %q; change it once %q reports no problem",
 			walpost.InitShares.With(was), walpost.RunShares.With(was), walpost.StatusShares.With(was)),
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/poll/cursor"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Stream is one polling session. One goroutine calls Receive and Commit. Another, which the Stream owns, keeps the
@@ -27,7 +28,7 @@ type Stream struct {
 	done   chan struct{} // closed by keep
 
 	history   slot.History
-	published *slot.Published
+	published *catalog.Published
 	attached  *attachedCheck // nil unless an attached partition can hide rows
 	startEnd  int64
 	tookOver  bool
@@ -40,7 +41,7 @@ type Stream struct {
 }
 
 // Published describes the table.
-func (s *Stream) Published() *slot.Published { return s.published }
+func (s *Stream) Published() *catalog.Published { return s.published }
 
 // History identifies the server that the positions belong to. Its LSN is the session's first position.
 func (s *Stream) History() slot.History { return s.history }

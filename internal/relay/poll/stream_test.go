@@ -21,12 +21,12 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 
-var table = slot.Table{Schema: "public", Name: "outbox_events"}
+var table = catalog.Table{Schema: "public", Name: "outbox_events"}
 
 // database has an outbox that can be polled.
 func database(t *testing.T, major int) string {
@@ -47,7 +47,7 @@ func polled(d setup.Desired) setup.Desired {
 
 func initialise(t *testing.T, dsn string, opt setup.Desired) {
 	t.Helper()
-	opt.Slot, opt.Tables = "walpost.poll", []slot.Table{table}
+	opt.Slot, opt.Tables = "walpost.poll", []catalog.Table{table}
 	_, err := setup.Install(t.Context(), config(t, dsn), polled(opt))
 	must.OK(t, err)
 }
@@ -335,7 +335,7 @@ func TestO5Lease(t *testing.T) {
 	opt := options(t, dsn, "one")
 	first := open(t, opt)
 	opt.Instance = "two"
-	if _, err := poll.Open(t.Context(), opt); !errors.Is(err, slot.ErrInUse) {
+	if _, err := poll.Open(t.Context(), opt); !errors.Is(err, catalog.ErrInUse) {
 		t.Fatalf("a second instance got %v", err)
 	}
 	must.OK(t, first.Close(t.Context()))
@@ -351,7 +351,7 @@ func TestO5Lease(t *testing.T) {
 	}
 	testkit.ExecOn(t, db, insertSQL, "a", 1)
 	for {
-		if _, ok, err := read(second).next(); errors.Is(err, slot.ErrInUse) {
+		if _, ok, err := read(second).next(); errors.Is(err, catalog.ErrInUse) {
 			break
 		} else if ok || err != nil {
 			t.Fatalf("an instance without the lease has an event (%t), and %v", ok, err)
@@ -430,7 +430,7 @@ func TestPartitions(t *testing.T) {
 	second := read(open(t, options(t, dsn, "one")))
 	for {
 		e, _, err := second.next()
-		if errors.Is(err, slot.ErrTable) && strings.Contains(err.Error(), "the sequence number 3000") {
+		if errors.Is(err, catalog.ErrTable) && strings.Contains(err.Error(), "the sequence number 3000") {
 			return
 		}
 		if err != nil || e.version != "" {
@@ -452,7 +452,7 @@ func TestMarks(t *testing.T) {
 	testkit.ExecOn(t, db, insertSQL, "a", 2) // was there before walpost, and no relay has published it
 	initialise(t, dsn, setup.Desired{MarkColumn: "published_at"})
 	opt := options(t, dsn, "one")
-	if _, err := poll.Open(t.Context(), opt); !errors.Is(err, slot.ErrUnfit) || !strings.Contains(err.Error(), `created with --mark-column "published_at"`) {
+	if _, err := poll.Open(t.Context(), opt); !errors.Is(err, catalog.ErrUnfit) || !strings.Contains(err.Error(), `created with --mark-column "published_at"`) {
 		t.Fatalf("without its marks the table is polled: %v", err)
 	}
 	opt.Marks = "published_at"

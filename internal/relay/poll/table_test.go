@@ -19,6 +19,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // TestAnotherTable: when another table takes the name, the session ends, and the next one finds another table than
@@ -37,7 +39,7 @@ func TestAnotherTable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := open(t, options(t, dsn, "one")).Published().ChangedSince(before); !errors.Is(err, slot.ErrTable) {
+	if err := open(t, options(t, dsn, "one")).Published().ChangedSince(before); !errors.Is(err, catalog.ErrTable) {
 		t.Errorf("it is said to be the same: %v", err)
 	}
 }
@@ -62,13 +64,13 @@ func TestReplayOfTheOldTable(t *testing.T) {
 	db := testkit.Connect(t, dsn)
 	testkit.ExecOn(t, db, insertSQL, "a", 1)
 	testkit.ExecOn(t, db, "alter table outbox_events rename to old; create table outbox_events (like old including all)")
-	old, err := slot.FindTable(t.Context(), db, slot.Table{Schema: "public", Name: "old"})
+	old, err := catalog.FindTable(t.Context(), db, catalog.Table{Schema: "public", Name: "old"})
 	must.OK(t, err)
 	found := func() int64 {
 		t.Helper()
 		cursor, err := checkpoint.ReadCursor(t.Context(), db, "walpost.poll")
 		must.OK(t, err)
-		rows, err := slot.OpenCursor(t.Context(), testkit.Connect(t, dsn), old, slot.Selection{WrittenBefore: cursor.Published})
+		rows, err := tablescan.OpenCursor(t.Context(), testkit.Connect(t, dsn), old, tablescan.Selection{WrittenBefore: cursor.Published})
 		must.OK(t, err)
 		return rows.Total()
 	}
@@ -171,7 +173,7 @@ func TestI9CursorMadeAnew(t *testing.T) {
 	t.Parallel()
 	dsn := database(t, 0)
 	db := testkit.Connect(t, dsn)
-	printed, _, err := setup.Script(setup.Desired{Source: setup.Window, Slot: "walpost.poll", Tables: []slot.Table{table}, CreateTables: true})
+	printed, _, err := setup.Script(setup.Desired{Source: setup.Window, Slot: "walpost.poll", Tables: []catalog.Table{table}, CreateTables: true})
 	must.OK(t, err)
 	if _, err := db.Exec(t.Context(), "update walpost.checkpoint set lsn = '1/2', saved_at = '2026-01-02 03:04:05Z', ahead = 4611686018427387904"); err != nil { // as after a crash
 		t.Fatal(err)
@@ -201,7 +203,7 @@ func TestI9CursorMadeAnew(t *testing.T) {
 // initAgain is an init after which an error may be wanted.
 func initAgain(t *testing.T, dsn string) error {
 	t.Helper()
-	_, err := setup.Install(t.Context(), config(t, dsn), setup.Desired{Source: setup.Window, Slot: "walpost.poll", Tables: []slot.Table{table}})
+	_, err := setup.Install(t.Context(), config(t, dsn), setup.Desired{Source: setup.Window, Slot: "walpost.poll", Tables: []catalog.Table{table}})
 	return err
 }
 
@@ -277,7 +279,7 @@ func TestRowsOfADump(t *testing.T) {
 	}
 	hint := func(err error) string {
 		t.Helper()
-		if !errors.Is(err, slot.ErrTable) {
+		if !errors.Is(err, catalog.ErrTable) {
 			t.Fatalf("got %v", err)
 		}
 		_, sql, _ := strings.Cut(strings.Split(problem.Hint(err), "; ")[0], ": ")
@@ -340,12 +342,12 @@ func TestChosenNumber(t *testing.T) {
 					t.Fatalf("the row with the number %d is handed over", number)
 				}
 			}
-			if !errors.Is(err, slot.ErrTable) || !strings.Contains(err.Error(), fmt.Sprint(number)) {
+			if !errors.Is(err, catalog.ErrTable) || !strings.Contains(err.Error(), fmt.Sprint(number)) {
 				t.Fatalf("number %d: got %v", number, err)
 			}
 			s, err := poll.Open(t.Context(), options(t, dsn, "one"))
 			if err != nil { // it looks for the newest row
-				if !errors.Is(err, slot.ErrTable) || !strings.Contains(err.Error(), fmt.Sprint(number)) {
+				if !errors.Is(err, catalog.ErrTable) || !strings.Contains(err.Error(), fmt.Sprint(number)) {
 					t.Fatalf("number %d: got %v", number, err)
 				}
 				break

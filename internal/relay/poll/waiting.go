@@ -10,7 +10,8 @@ import (
 
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 const (
@@ -30,7 +31,7 @@ type unpublished struct {
 	table *scan.Table
 }
 
-func findUnpublished(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, roles FindRoles) (unpublished, error) {
+func findUnpublished(ctx context.Context, conn *pgx.Conn, name string, table catalog.Table, roles FindRoles) (unpublished, error) {
 	c, err := readCursor(ctx, conn, name)
 	if err != nil {
 		return unpublished{}, pg.Describe(err)
@@ -47,7 +48,7 @@ func findUnpublished(ctx context.Context, conn *pgx.Conn, name string, table slo
 
 // Waiting counts the rows that a cursor has not passed, up to limit. It also returns when the oldest was written, or
 // else when a relay found it or published its predecessor, or else zero. Only a share needs roles.
-func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table, roles FindRoles, limit int) (rows int, since time.Time, err error) {
+func Waiting(ctx context.Context, conn *pgx.Conn, name string, table catalog.Table, roles FindRoles, limit int) (rows int, since time.Time, err error) {
 	u, err := findUnpublished(ctx, conn, name, table, roles)
 	if err != nil {
 		return 0, since, err
@@ -57,7 +58,7 @@ func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table,
 	}
 	args := scan.Args{"written": "null::timestamptz", "pending": u.From, "limit": limit}
 	if u.table.Written != "" {
-		args["written"] = slot.Finite(pg.QuoteIdent(u.table.Written))
+		args["written"] = tablescan.Finite(pg.QuoteIdent(u.table.Written))
 	}
 	var oldest *time.Time
 	err = pg.InTransaction(ctx, conn, func() error {
@@ -77,7 +78,7 @@ func Waiting(ctx context.Context, conn *pgx.Conn, name string, table slot.Table,
 
 // OnlyThere counts the newest rows that wait on an old primary and that this server lacks, and returns their highest number.
 // Both servers assign the same numbers and transaction ids, so it compares the content. If here is nil, all rows count.
-func OnlyThere(ctx context.Context, there, here *pgx.Conn, name string, table slot.Table, roles FindRoles) (rows int, highest int64, err error) {
+func OnlyThere(ctx context.Context, there, here *pgx.Conn, name string, table catalog.Table, roles FindRoles) (rows int, highest int64, err error) {
 	u, err := findUnpublished(ctx, there, name, table, roles)
 	if err != nil {
 		return 0, 0, err

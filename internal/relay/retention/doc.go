@@ -9,7 +9,7 @@
 // that are in quarantine, or on which an operator has set a hold, or that do not meet the retention
 // condition. The newest published row of a table stays, too: when a slot is lost,
 // it proves that nothing after it was deleted
-// (slot.Snapshot.Kept), and the relay can fill the gap by itself.
+// (tablescan.Snapshot.Kept), and the relay can fill the gap by itself.
 //
 // A Sweeper walks through the heap in small pieces, each a short transaction, and rests longer
 // than it works. One process at a time does so. Each piece also writes the ledger

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // LimitToAggregate makes a sweep of the table an erasure: it sees only one aggregate's rows, and ignores their age.
@@ -29,7 +29,7 @@ func (t *Table) LimitToAggregate(aggregateType, id string) {
 	}
 }
 
-// keyTypes are the types for which slot.Definition.Takes knows whether a comparison with some text is valid.
+// keyTypes are the types for which catalog.Definition.Takes knows whether a comparison with some text is valid.
 var keyTypes = []uint32{
 	pgtype.TextOID, pgtype.VarcharOID, pgtype.BPCharOID, pgtype.UUIDOID, pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID,
 }
@@ -37,7 +37,7 @@ var keyTypes = []uint32{
 // hasText is the condition that a column of row t has this text. A second comparison, in the column's type, can use an index.
 func (t *Table) hasText(column, text string) string {
 	condition := pg.QuoteLiteral(text) + " in (" + t.textForms(column) + ")"
-	isKey := func(c slot.Column) bool {
+	isKey := func(c catalog.Column) bool {
 		return c.Name == column && slices.Contains(keyTypes, c.TypeOID)
 	}
 	switch {

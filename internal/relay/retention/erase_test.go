@@ -7,7 +7,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // write writes rows of one aggregate in one transaction.
@@ -104,7 +104,7 @@ func TestErasureComparesText(t *testing.T) {
 
 func TestErasureNeedsAnIDColumn(t *testing.T) {
 	t.Parallel()
-	table := Table{Def: &slot.Definition{}, AggregateType: "type"}
+	table := Table{Def: &catalog.Definition{}, AggregateType: "type"}
 	table.LimitToAggregate("order", "42")
 	if table.Refused == nil {
 		t.Error("the table is not refused")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // publishersAge is how long the tables of a sweep share one reading of the checkpoints. An older reading only keeps
@@ -31,7 +31,7 @@ type sweepFacts struct {
 
 // markFacts is a relay's mark, with the tables whose publication was still as in that mark after it was read.
 type markFacts struct {
-	mark      slot.ParsedMark
+	mark      catalog.ParsedMark
 	unchanged map[uint32]bool // by OID; any other table needs a check of its own
 }
 
@@ -52,7 +52,7 @@ func (f *sweepFacts) areAllPlain(ctx context.Context) bool {
 }
 
 // publishersOf returns the relays of a table.
-func (f *sweepFacts) publishersOf(ctx context.Context, def *slot.Definition) (list []checkpoint.Publisher, err error) {
+func (f *sweepFacts) publishersOf(ctx context.Context, def *catalog.Definition) (list []checkpoint.Publisher, err error) {
 	if time.Since(f.readAt) > publishersAge {
 		f.publishers, err = checkpoint.ReadPublishers(ctx, f.conn, f.slot)
 		if err != nil {
@@ -70,9 +70,9 @@ func (f *sweepFacts) markOf(ctx context.Context, p *checkpoint.Publisher) *markF
 	if known := f.marks[p.Slot]; known != nil {
 		return known
 	}
-	m := &markFacts{mark: slot.ParseMark(p.Publication)}
+	m := &markFacts{mark: catalog.ParseMark(p.Publication)}
 	f.marks[p.Slot] = m
-	var names []slot.Table
+	var names []catalog.Table
 	oids := make(map[uint32]bool)
 	for i := range f.tables {
 		if t := &f.tables[i]; t.Refused == nil && !t.Def.Partitioned && !m.mark.Lacks(t.Def.OID) {
@@ -80,7 +80,7 @@ func (f *sweepFacts) markOf(ctx context.Context, p *checkpoint.Publisher) *markF
 			oids[t.Def.OID] = true
 		}
 	}
-	if len(names) > 1 && slot.CheckUnchanged(ctx, f.conn, m.mark, names) == nil {
+	if len(names) > 1 && catalog.CheckUnchanged(ctx, f.conn, m.mark, names) == nil {
 		m.unchanged = oids
 	}
 	return m

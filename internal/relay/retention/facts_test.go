@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // newStranger creates a less trusted role with a trigger function, public.tf, that fails if it runs.
@@ -66,7 +66,7 @@ func TestRefusedTableAmongOthers(t *testing.T) {
 	p.published()
 	other := p.tables()[0]
 	var err error
-	other.Def, err = slot.FindTable(t.Context(), p.conn, slot.Table{Schema: "public", Name: "other"})
+	other.Def, err = catalog.FindTable(t.Context(), p.conn, catalog.Table{Schema: "public", Name: "other"})
 	must.OK(t, err)
 	results, err := p.sweeper(false).Sweep(t.Context(), append(p.tables(), other))
 	if !pg.IsNotPlain(err) || results[0].Deleted.Rows != 5 {
@@ -103,15 +103,15 @@ func TestOwnersAreCheckedOnce(t *testing.T) {
 func TestChangedTableAmongOthers(t *testing.T) {
 	t.Parallel()
 	p := newPlace(t, 0)
-	publication, name := pg.QuoteIdent(p.slot), slot.Table{Schema: "public", Name: "other"}
+	publication, name := pg.QuoteIdent(p.slot), catalog.Table{Schema: "public", Name: "other"}
 	p.exec("create table other (like outbox_events); alter publication " + publication + " add table other")
 	p.old("order", 5)
 	p.published()
 	other := p.tables()[0]
 	var err error
-	other.Def, err = slot.FindTable(t.Context(), p.conn, name)
+	other.Def, err = catalog.FindTable(t.Context(), p.conn, name)
 	must.OK(t, err)
-	now, err := slot.CheckPublication(t.Context(), p.conn, p.slot, []slot.Table{outboxTable, name})
+	now, err := catalog.CheckPublication(t.Context(), p.conn, p.slot, []catalog.Table{outboxTable, name})
 	must.OK(t, err)
 	p.exec("update walpost.checkpoint set publication = $1, tables = tables || ('other'::regclass::oid || ' public.other')", now.Mark())
 	for _, changed := range []bool{false, true} {

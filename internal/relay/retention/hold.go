@@ -11,7 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // covered is a condition: the hold h covers the row t. Where a column is missing, a hold that names it covers all rows.
@@ -35,7 +35,9 @@ func covered(t *Table) string {
 func (t *Table) textForms(column string) string {
 	value := "t." + pg.QuoteIdent(column)
 	forms := value + "::text, concat(" + value + ")" // char(n) without its spaces, and with them
-	if slices.ContainsFunc(t.Def.Columns, func(c slot.Column) bool { return c.Name == column && cmp.Or(c.BaseOID, c.TypeOID) == pgtype.ByteaOID }) {
+	if slices.ContainsFunc(t.Def.Columns, func(c catalog.Column) bool {
+		return c.Name == column && cmp.Or(c.BaseOID, c.TypeOID) == pgtype.ByteaOID
+	}) {
 		forms += ", encode(" + value + ", 'escape')" // the text that the record has
 	}
 	return forms

@@ -7,7 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestHoldSurvivesRenames(t *testing.T) {
@@ -24,7 +24,7 @@ func TestHoldSurvivesRenames(t *testing.T) {
 		testkit.Exec(t, dsn, "create table a as select 'x' as tenant; create table b as table a; create table c as table a")
 		tables := func(names ...string) (list []Table) {
 			for _, name := range names {
-				def, err := slot.FindTable(ctx, conn, slot.Table{Schema: "public", Name: name})
+				def, err := catalog.FindTable(ctx, conn, catalog.Table{Schema: "public", Name: name})
 				must.OK(t, err)
 				list = append(list, Table{Def: def, ID: "id", Tenant: column, OnlyTenant: name, Tenants: []string{"a", "b", "c"}})
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/zone"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // leaf is a heap: the table itself, or one of its partitions.
@@ -104,7 +104,7 @@ const isPartitionSQL = `select exists (select from pg_inherits where inhrelid = 
 
 // MakePartitions makes partitions for times to come: where one is missing, the application cannot write. So it
 // waits for no deletion. An error in one table does not stop the work on the others.
-func (s *Sweeper) MakePartitions(ctx context.Context, tables []*slot.Definition) (made []string, err error) {
+func (s *Sweeper) MakePartitions(ctx context.Context, tables []*catalog.Definition) (made []string, err error) {
 	if err := s.begin(ctx); err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ const limitScanSQL = `select set_config('statement_timeout', '1s', true) from pg
 
 // makePartition gives the new partition to the owner of the table. PostgreSQL builds an index on a partition with the rights
 // of that partition's owner. If it stayed ours, the table's owner could run code with our rights at any later time.
-func makePartition(ctx context.Context, tx pgx.Tx, def *slot.Definition, name, from, to string) error {
+func makePartition(ctx context.Context, tx pgx.Tx, def *catalog.Definition, name, from, to string) error {
 	if _, err := tx.Exec(ctx, limitScanSQL, int64(def.OID)); err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func revokeOpenRoles(ctx context.Context, tx pgx.Tx, name string) error {
 	return err
 }
 
-func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition) (made []string, err error) {
+func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *catalog.Definition) (made []string, err error) {
 	if !def.Partitioned || s.Ahead <= 0 {
 		return nil, nil
 	}
@@ -198,7 +198,7 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 			made = append(made, def.Schema+"."+name)
 		}
 	}
-	e := &slot.Error{Kind: slot.ErrTable, Text: "create future partitions of " + def.String(), SQLState: pg.SQLState(err), Err: err}
+	e := &catalog.Error{Kind: catalog.ErrTable, Text: "create future partitions of " + def.String(), SQLState: pg.SQLState(err), Err: err}
 	switch e.SQLState {
 	case pgerrcode.LockNotAvailable:
 		e.HintText = "another session has a lock on the table: select * from pg_locks where relation = " + pg.QuoteLiteral(work.Table) + "::regclass"
@@ -207,7 +207,7 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *slot.Definition
 			"create the partitions yourself, or give the default partition a check constraint that excludes their times"
 	case pgerrcode.InsufficientPrivilege:
 		role := pg.QuoteIdent(s.Conn.Config().User)
-		e.Kind = slot.ErrDenied
+		e.Kind = catalog.ErrDenied
 		e.Fix = problem.Do("the role must own the table and have CREATE on its schema: alter table %s owner to %s; grant create on schema %s to %s",
 			work.Table, role, pg.QuoteIdent(def.Schema), role).Or("or omit retention.partitions_ahead")
 	default:

@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // partitioned makes the table one with a partition for each of the last days.
@@ -35,7 +35,7 @@ func TestPartitionsFirst(t *testing.T) {
 	p.partitioned(1)
 	p.exec(`create table foreign_events (at timestamptz) partition by range (at); create table foreign_1 partition of foreign_events for values from ('2000-01-01') to ('2000-01-02')`)
 	p.exec(`create table foreign_events_p200001020000 ()`) // has the name of the next one
-	first, err := slot.FindTable(t.Context(), p.conn, slot.Table{Schema: "public", Name: "foreign_events"})
+	first, err := catalog.FindTable(t.Context(), p.conn, catalog.Table{Schema: "public", Name: "foreign_events"})
 	must.OK(t, err)
 	must.OK(t, Pause(t.Context(), testkit.Connect(t, p.dsn)))
 	// Each role that may connect can hold a lock of any name.
@@ -44,7 +44,7 @@ func TestPartitionsFirst(t *testing.T) {
 	}
 	s := p.sweeper(false)
 	s.Ahead = 2
-	if made, err := s.MakePartitions(t.Context(), []*slot.Definition{first, p.tables()[0].Def}); err == nil || len(made) != 2 {
+	if made, err := s.MakePartitions(t.Context(), []*catalog.Definition{first, p.tables()[0].Def}); err == nil || len(made) != 2 {
 		t.Errorf("made %v, %v", made, err)
 	}
 	s.Ahead = 3
@@ -61,7 +61,7 @@ func TestNewPartitionsAreClosedToOpenRoles(t *testing.T) {
 	p.partitioned(0)
 	s := p.sweeper(false)
 	s.Ahead = 1
-	made, err := s.MakePartitions(t.Context(), []*slot.Definition{p.tables()[0].Def})
+	made, err := s.MakePartitions(t.Context(), []*catalog.Definition{p.tables()[0].Def})
 	if err != nil || len(made) != 1 {
 		t.Fatalf("made %v, %v", made, err)
 	}
@@ -86,7 +86,7 @@ func TestScanOfDefaultPartitionIsLimited(t *testing.T) {
 		create event trigger slow on ddl_command_end when tag in ('CREATE TABLE') execute function slow()`)
 	s := p.sweeper(false)
 	s.Ahead = 1
-	if made, err := s.MakePartitions(t.Context(), []*slot.Definition{p.tables()[0].Def}); pg.SQLState(err) != "57014" {
+	if made, err := s.MakePartitions(t.Context(), []*catalog.Definition{p.tables()[0].Def}); pg.SQLState(err) != "57014" {
 		t.Errorf("made %v, %v", made, err)
 	}
 }
@@ -148,7 +148,7 @@ func TestI9AttachedPartitionStays(t *testing.T) {
 
 	mark, err := checkpoint.Publication(t.Context(), p.conn, p.slot)
 	must.OK(t, err)
-	checked, err := slot.CheckPublicationSince(t.Context(), p.conn, slot.ParseMark(mark), []slot.Table{outboxTable})
+	checked, err := catalog.CheckPublicationSince(t.Context(), p.conn, catalog.ParseMark(mark), []catalog.Table{outboxTable})
 	must.OK(t, err)
 	p.exec("update walpost.checkpoint set publication = $1", checked.Mark())
 	want("during the comparison", Unpublished, true)
@@ -198,7 +198,7 @@ func TestNewPartitionGetsTheIdentity(t *testing.T) {
 	for _, identity := range []string{"full", "using index key"} {
 		testkit.ExecOn(t, conn, `drop table if exists box; drop publication if exists p; create table box (at date not null) partition by range (at);
 			create unique index key on box (at); alter table box replica identity `+identity+`; create publication p for table box`)
-		def, err := slot.FindTable(t.Context(), conn, slot.Table{Schema: "public", Name: "box"})
+		def, err := catalog.FindTable(t.Context(), conn, catalog.Table{Schema: "public", Name: "box"})
 		must.OK(t, err)
 		must.OK(t, pgx.BeginFunc(t.Context(), conn, func(tx pgx.Tx) error {
 			return makePartition(t.Context(), tx, def, "public.next", "2030-01-01", "2030-02-01")

@@ -7,7 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestPrivilegesAreCheckedBeforeRowsExpire(t *testing.T) {
@@ -17,7 +17,7 @@ func TestPrivilegesAreCheckedBeforeRowsExpire(t *testing.T) {
 	s.Conn = testkit.Connect(t, p.dsn)
 	testkit.ExecOn(t, s.Conn, "set role pg_read_all_data")
 	err := s.CheckPrivileges(t.Context(), p.tables())
-	if !errors.Is(err, slot.ErrDenied) {
+	if !errors.Is(err, catalog.ErrDenied) {
 		t.Fatalf("without DELETE: got %v, want ErrDenied", err)
 	}
 	p.exec(problem.Hint(err))

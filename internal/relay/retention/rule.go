@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Kept says why a row stays.
@@ -122,8 +122,8 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 	for i := range list {
 		p := &list[i]
 		if p.InDoubt == "" && slices.ContainsFunc(pollers, func(polled checkpoint.Polled) bool { return polled.Source == p.Slot }) {
-			err := slot.CheckPolledSince(ctx, s.Conn, p.Publication)
-			if unchecked, definite := errors.AsType[*slot.Error](err); definite {
+			err := catalog.CheckPolledSince(ctx, s.Conn, p.Publication)
+			if unchecked, definite := errors.AsType[*catalog.Error](err); definite {
 				r.blocked, r.hint = unchecked.Text, unchecked.Remedy()
 				return r, nil
 			} else if err != nil {
@@ -145,7 +145,7 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 		left := false
 		if why == "" {
 			if left, err = s.publishes(ctx, p, t, &r); err != nil {
-				if _, definite := errors.AsType[*slot.Error](err); !definite {
+				if _, definite := errors.AsType[*catalog.Error](err); !definite {
 					return r, err
 				}
 				why, hint = err.Error(), problem.Do("the relay of slot %s checks this automatically", p.Slot).
@@ -259,12 +259,12 @@ func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, t *Tab
 		return false, nil
 	}
 	def, mark := t.Def, known.mark
-	var now *slot.Published
+	var now *catalog.Published
 	err = (&Table{Def: def, checked: t.checked}).work(false).Do(ctx, s.Conn, func(pgx.Tx) (err error) { // it may read the first rows
-		now, err = slot.CheckPublicationSince(ctx, s.Conn, mark, []slot.Table{def.Table})
+		now, err = catalog.CheckPublicationSince(ctx, s.Conn, mark, []catalog.Table{def.Table})
 		return err
 	})
-	if _, definite := errors.AsType[*slot.Error](err); definite && p.Slot != s.Slot && mark.Lacks(def.OID) {
+	if _, definite := errors.AsType[*catalog.Error](err); definite && p.Slot != s.Slot && mark.Lacks(def.OID) {
 		return true, nil
 	}
 	if err != nil {

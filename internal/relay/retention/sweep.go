@@ -18,7 +18,8 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/zone"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // step is the work of one transaction: it looks at so many blocks of the heap, and deletes so many rows at most.
@@ -43,7 +44,7 @@ const (
 
 // Table is an outbox table with what has to be known of its columns; empty: there is none.
 type Table struct {
-	Def                                    *slot.Definition
+	Def                                    *catalog.Definition
 	ID, AggregateType, AggregateID, Tenant string
 	// OnlyTenant is the tenant that the configuration gives to all rows, and Tenants lists those of all tables.
 	OnlyTenant string
@@ -309,7 +310,7 @@ func (s *Sweeper) table(ctx context.Context, t *Table, state *tableState, at mom
 		return r, nil
 	}
 	w := &walk{Sweeper: s, table: *t, state: state, at: at, result: r, step: smallStep}
-	w.table.Written = slot.Finite(t.Written)
+	w.table.Written = tablescan.Finite(t.Written)
 	if t.aggregate != "" {
 		w.ignoreAge()
 	}
@@ -420,19 +421,19 @@ func (s *Sweeper) missingGrants(ctx context.Context, tables ...Table) (role stri
 	return role, grants, nil
 }
 
-// CheckPrivileges fails with slot.ErrDenied if the role may not delete rows of the tables. A sweep finds that out
+// CheckPrivileges fails with catalog.ErrDenied if the role may not delete rows of the tables. A sweep finds that out
 // only once rows have expired.
 func (s *Sweeper) CheckPrivileges(ctx context.Context, tables []Table) error {
 	role, grants, err := s.missingGrants(ctx, tables...)
 	if err != nil || len(grants) == 0 {
 		return err
 	}
-	return &slot.Error{Kind: slot.ErrDenied, Text: "role " + role + " lacks the privileges to delete outbox rows", Fix: problem.SQL(strings.Join(grants, "; "))}
+	return &catalog.Error{Kind: catalog.ErrDenied, Text: "role " + role + " lacks the privileges to delete outbox rows", Fix: problem.SQL(strings.Join(grants, "; "))}
 }
 
 // refused says which right is lacking.
 func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
-	e := &slot.Error{Kind: slot.ErrDenied, Text: "delete published rows of " + t.Def.String(), SQLState: pg.SQLState(err), Err: err}
+	e := &catalog.Error{Kind: catalog.ErrDenied, Text: "delete published rows of " + t.Def.String(), SQLState: pg.SQLState(err), Err: err}
 	switch {
 	case e.SQLState == pgerrcode.InsufficientPrivilege && !errors.Is(err, checkpoint.ErrNoStore):
 		role, ways, failed := s.missingGrants(ctx, *t)
@@ -447,7 +448,7 @@ func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
 		}
 		e.Fix = problem.SQL(strings.Join(ways, "; "))
 	case e.SQLState == pgerrcode.ObjectNotInPrerequisiteState:
-		e.Kind, e.Fix = slot.ErrPublication,
+		e.Kind, e.Fix = catalog.ErrPublication,
 			problem.Do("a publication publishes deletes, for which the table needs a replica identity: alter publication ... set (publish = 'insert')")
 	default:
 		return err

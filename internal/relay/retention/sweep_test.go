@@ -20,10 +20,10 @@ import (
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
-var outboxTable = slot.Table{Schema: "public", Name: "outbox_events"}
+var outboxTable = catalog.Table{Schema: "public", Name: "outbox_events"}
 
 // place is a database with an outbox, whose relay is the test.
 type place struct {
@@ -44,7 +44,7 @@ func placeIn(t *testing.T, dsn string) *place {
 	p := &place{t: t, dsn: dsn, slot: testkit.Unique("retention")}
 	cfg, err := pg.ParseDSN(p.dsn)
 	must.OK(t, err)
-	if _, err := setup.Install(t.Context(), cfg, setup.Desired{Slot: p.slot, Publication: p.slot, Tables: []slot.Table{outboxTable}, CreateTables: true, Checkpoint: true}); err != nil {
+	if _, err := setup.Install(t.Context(), cfg, setup.Desired{Slot: p.slot, Publication: p.slot, Tables: []catalog.Table{outboxTable}, CreateTables: true, Checkpoint: true}); err != nil {
 		t.Fatal(err)
 	}
 	p.conn = testkit.Connect(t, p.dsn)
@@ -93,7 +93,7 @@ func (p *place) note() {
 // mark also says which transaction was published last.
 func (p *place) mark(last string) {
 	p.t.Helper()
-	now, err := slot.CheckPublication(p.t.Context(), p.conn, p.slot, []slot.Table{outboxTable})
+	now, err := catalog.CheckPublication(p.t.Context(), p.conn, p.slot, []catalog.Table{outboxTable})
 	must.OK(p.t, err)
 	p.exec(`update walpost.checkpoint set lsn = pg_current_wal_lsn(), published_before = pg_snapshot_xmin(pg_current_snapshot()), publication = $2,
 		tables = array[$3], kafka_cluster = 'k', recent = array[$4::text || ' public.outbox_events'] where slot = $1`,
@@ -109,7 +109,7 @@ func (p *place) sweeper(plan bool) *Sweeper {
 
 func (p *place) tables() []Table {
 	p.t.Helper()
-	def, err := slot.FindTable(p.t.Context(), p.conn, outboxTable)
+	def, err := catalog.FindTable(p.t.Context(), p.conn, outboxTable)
 	if err != nil || def == nil {
 		p.t.Fatal(def, err)
 	}
@@ -378,7 +378,7 @@ func TestO9(t *testing.T) {
 	must.OK(t, err)
 	own, other := p.slot+".poll", p.slot+"_2.poll"
 	for _, name := range []string{own, other} {
-		if _, err := setup.Install(t.Context(), cfg, setup.Desired{Source: setup.Window, Slot: name, Tables: []slot.Table{outboxTable}}); err != nil {
+		if _, err := setup.Install(t.Context(), cfg, setup.Desired{Source: setup.Window, Slot: name, Tables: []catalog.Table{outboxTable}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -577,7 +577,7 @@ func TestRefusedRights(t *testing.T) {
 			s.Conn = testkit.Connect(t, p.dsn)
 			testkit.ExecOn(t, s.Conn, "set role "+role)
 			_, err := s.Sweep(t.Context(), p.tables())
-			denied, ok := errors.AsType[*slot.Error](err)
+			denied, ok := errors.AsType[*catalog.Error](err)
 			if !ok || denied.Hint() == "" {
 				t.Fatalf("%v: nothing says what to do", err)
 			}

@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestStrangeTrigger: the owner of a table decides what a deletion runs. It must not run with the rights of a
@@ -219,7 +219,7 @@ func TestTriggerKeepsRows(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := p.sweeper(false).Sweep(ctx, p.tables())
-	if kept, ok := errors.AsType[*slot.Error](err); !ok || !strings.Contains(kept.Text, "keep_all") || kept.Hint() == "" {
+	if kept, ok := errors.AsType[*catalog.Error](err); !ok || !strings.Contains(kept.Text, "keep_all") || kept.Hint() == "" {
 		t.Errorf("%v", err)
 	}
 }

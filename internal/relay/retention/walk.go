@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // walk goes through the heaps of one table.
@@ -265,8 +265,8 @@ func (w *walk) undeletable(ctx context.Context) error {
 	if err := w.Conn.QueryRow(ctx, keepingSQL, w.table.leaf.OID).Scan(&triggers); err != nil || triggers == "" {
 		return err
 	}
-	return &slot.Error{
-		Kind: slot.ErrTable, Text: "rows of " + w.result.Table + " cannot be deleted: a trigger of " + name + " keeps them: " + triggers,
+	return &catalog.Error{
+		Kind: catalog.ErrTable, Text: "rows of " + w.result.Table + " cannot be deleted: a trigger of " + name + " keeps them: " + triggers,
 		HintText: "make the trigger return OLD for published rows, or disable it: alter table " + name + " disable trigger NAME",
 	}
 }

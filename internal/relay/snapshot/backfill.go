@@ -21,6 +21,8 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Backfill returns the source of backfills, or nil if the relay only prints.
@@ -45,15 +47,15 @@ func (r outboxSource) Open(ctx context.Context, plan backfill.Plan, wait time.Du
 		return nil, err
 	}
 	began := time.Now()
-	m.Snapshot, err = r.openSnapshot(ctx, slot.SnapshotOptions{
+	m.Snapshot, err = r.openSnapshot(ctx, tablescan.SnapshotOptions{
 		Config: at, Application: r.Application, Slot: r.Config.Postgres.Slot, Existing: true, Wait: max(wait, leastWait),
 		Tables: m.read, Order: r.Config.Postgres.SnapshotOrder, WrittenSince: plan.Since,
 		LongRow: int(r.Config.Relay.MaxEventBytes),
 	})
-	if errors.Is(err, slot.ErrInUse) && (pg.IsLocked(err) || pg.SQLState(err) == pgerrcode.QueryCanceled) {
+	if errors.Is(err, catalog.ErrInUse) && (pg.IsLocked(err) || pg.SQLState(err) == pgerrcode.QueryCanceled) {
 		return nil, backfill.ErrOlder
 	}
-	if _, definite := errors.AsType[*slot.Error](err); definite {
+	if _, definite := errors.AsType[*catalog.Error](err); definite {
 		// A table that was dropped, renamed or altered meanwhile must not fail the others.
 		if now, _ := r.resolveAt(ctx, at, plan.Selection); now != nil && !reflect.DeepEqual(now.read, m.read) {
 			return r.Open(ctx, plan, wait-time.Since(began))
@@ -73,7 +75,7 @@ func (r outboxSource) Open(ctx context.Context, plan backfill.Plan, wait time.Du
 }
 
 // former returns the tables that had the name of an outbox table before a dump.
-func (r *Reader) former(ctx context.Context, conn *pgx.Conn, tables []*slot.Definition) (former []*slot.Definition, err error) {
+func (r *Reader) former(ctx context.Context, conn *pgx.Conn, tables []*catalog.Definition) (former []*catalog.Definition, err error) {
 	gaps, err := checkpoint.OpenGaps(ctx, conn, r.Config.Postgres.Slot)
 	if err != nil {
 		return nil, pg.Describe(err)
@@ -81,7 +83,7 @@ func (r *Reader) former(ctx context.Context, conn *pgx.Conn, tables []*slot.Defi
 	for _, g := range gaps {
 		if g.FromDump() {
 			err = pg.WithTimeout(ctx, conn, 0, func() error {
-				former, err = slot.Former(ctx, conn, r.Config.Postgres.Publication, tables, g.Recent, int(r.Config.Relay.MaxEventBytes))
+				former, err = tablescan.Former(ctx, conn, r.Config.Postgres.Publication, tables, g.Recent, int(r.Config.Relay.MaxEventBytes))
 				return err
 			})
 			return former, err
@@ -91,7 +93,7 @@ func (r *Reader) former(ctx context.Context, conn *pgx.Conn, tables []*slot.Defi
 }
 
 func (r outboxSource) GrowingColumn(ctx context.Context, table string) (column string, err error) {
-	name, err := slot.ParseTable(table)
+	name, err := catalog.ParseTable(table)
 	if err != nil {
 		return "", err
 	}
@@ -105,30 +107,30 @@ func (r outboxSource) GrowingColumn(ctx context.Context, table string) (column s
 	} else {
 		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	}
-	defs, err := slot.DescribeTables(ctx, conn, []slot.Table{name})
+	defs, err := catalog.DescribeTables(ctx, conn, []catalog.Table{name})
 	if defs[name] == nil {
 		return "", err
 	}
-	return slot.Growing(ctx, conn, defs[name])
+	return tablescan.Growing(ctx, conn, defs[name])
 }
 
 // missing implements backfill.Rows.
 type missing struct {
-	*slot.Snapshot
-	tables     []*slot.Definition    // all outbox tables, oldest first
-	read       []*slot.Definition    // those that are selected and readable
-	were       map[uint32]slot.Table // see tables.Set.FormerNames
+	*tablescan.Snapshot
+	tables     []*catalog.Definition    // all outbox tables, oldest first
+	read       []*catalog.Definition    // those that are selected and readable
+	were       map[uint32]catalog.Table // see tables.Set.FormerNames
 	translator route.Translator
 	refused    tables.Set
 	beyond     tables.Beyond
 	cfg        *config.Config
-	emptied    map[*slot.Definition]*slot.Error // what Rows has left out, for each table
+	emptied    map[*catalog.Definition]*catalog.Error // what Rows has left out, for each table
 }
 
-func (m *missing) Tables() []*slot.Definition { return m.tables }
+func (m *missing) Tables() []*catalog.Definition { return m.tables }
 
 // Rows skips rows whose payloads were emptied: as tombstones, they would delete their keys from a compacted topic.
-func (m *missing) Rows(ctx context.Context, def *slot.Definition, each func(row [][]byte, long *slot.Long) error) error {
+func (m *missing) Rows(ctx context.Context, def *catalog.Definition, each func(row [][]byte, long *tablescan.Long) error) error {
 	maker, err := rows.NewMaker(ctx, m.translator, def, m.were)
 	if err == nil {
 		m.emptied[def], err = m.PassEmptied(ctx, def, route.PayloadColumn(maker.Plan))
@@ -141,7 +143,7 @@ func (m *missing) Rows(ctx context.Context, def *slot.Definition, each func(row 
 
 // Emptied implements backfill.Rows.
 func (m *missing) Emptied(selected backfill.Selection) *problem.Error {
-	var emptied []*slot.Error
+	var emptied []*catalog.Error
 	for _, def := range m.tables {
 		if e := m.emptied[def]; e != nil && selected.HasTable(def) {
 			emptied = append(emptied, e)
@@ -162,7 +164,7 @@ func (m *missing) Emptied(selected backfill.Selection) *problem.Error {
 // Refused implements backfill.Rows.
 func (m *missing) Refused(selected backfill.Selection) *problem.Error {
 	for _, t := range m.refused {
-		if selected.HasTable(&slot.Definition{Table: t.Name}) {
+		if selected.HasTable(&catalog.Definition{Table: t.Name}) {
 			return &problem.Error{Text: t.Name.String() + " was not read: " + t.Problem.Error(), Fix: problem.RemedyOf(t.Problem).Then("then %q", walpost.Recover)}
 		}
 	}
@@ -173,13 +175,13 @@ func (m *missing) Refused(selected backfill.Selection) *problem.Error {
 func (m *missing) Beyond() string { return m.beyond.String() }
 
 // Narrow adds the configured time column.
-func (m *missing) Narrow(ctx context.Context, def *slot.Definition, by slot.Narrowing) (slot.Narrowed, error) {
+func (m *missing) Narrow(ctx context.Context, def *catalog.Definition, by tablescan.Narrowing) (tablescan.Narrowed, error) {
 	by.TimeColumn = m.cfg.Retention.TimeColumn
 	return m.Snapshot.Narrow(ctx, def, by)
 }
 
 // Unread implements backfill.Rows.
-func (m *missing) Unread(ctx context.Context) ([]slot.Table, error) {
+func (m *missing) Unread(ctx context.Context) ([]catalog.Table, error) {
 	return m.Alike(ctx, m.cfg.Postgres.Publication, m.tables)
 }
 
@@ -238,7 +240,7 @@ func (r outboxSource) Small(ctx context.Context, selected backfill.Selection) (s
 	if len(m.read) == 0 {
 		return selected.Partial(), nil // a role that can read no table is checked again later
 	}
-	measured := slot.OIDsOf(m.read)
+	measured := catalog.OIDsOf(m.read)
 	if selected.Partitions != nil {
 		measured = selected.Partitions
 	}

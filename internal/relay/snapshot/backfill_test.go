@@ -16,7 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // TestI9TruncatedBesideARewrittenTable: one table was written anew, and has its rows from before the gap. That proves nothing of
@@ -35,11 +36,11 @@ func TestI9TruncatedBesideARewrittenTable(t *testing.T) {
 		must.OK(t, err)
 		m := missing{cfg: &config.Config{}}
 		for _, name := range []string{"a", "b"} {
-			def, err := slot.FindTable(t.Context(), conn, slot.Table{Schema: "public", Name: name})
+			def, err := catalog.FindTable(t.Context(), conn, catalog.Table{Schema: "public", Name: name})
 			must.OK(t, err)
 			m.tables = append(m.tables, def)
 		}
-		m.Snapshot, err = slot.OpenSnapshot(t.Context(), slot.SnapshotOptions{Config: at, Application: "walpost/test", Slot: "s", Existing: true, Tables: m.tables, WrittenSince: since})
+		m.Snapshot, err = tablescan.OpenSnapshot(t.Context(), tablescan.SnapshotOptions{Config: at, Application: "walpost/test", Slot: "s", Existing: true, Tables: m.tables, WrittenSince: since})
 		must.OK(t, err)
 		defer m.Close(context.WithoutCancel(t.Context()))
 		b, err := m.Anchor(t.Context(), m.tables[1], nil)
@@ -50,9 +51,9 @@ func TestI9TruncatedBesideARewrittenTable(t *testing.T) {
 				t.Errorf("%s has new rows: %t, %t, %v", entry, written, known, err)
 			}
 		}
-		known, err := m.Narrow(t.Context(), m.tables[0], slot.Narrowing{Rows: []string{`{"table": "public.a", "column": "seq", "number": 5}`}})
+		known, err := m.Narrow(t.Context(), m.tables[0], tablescan.Narrowing{Rows: []string{`{"table": "public.a", "column": "seq", "number": 5}`}})
 		must.OK(t, err)
-		if known != slot.ByNumber || b.Kept != want || b.NeverTruncated != want {
+		if known != tablescan.ByNumber || b.Kept != want || b.NeverTruncated != want {
 			t.Errorf("%s: a is known by %d, want by its numbers; b has %+v", truncate, known, b)
 		}
 	}

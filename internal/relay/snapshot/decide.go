@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Debezium's modes of a snapshot, and the two that postgres.snapshot stands for. when_needed is treated as initial.
@@ -88,7 +89,7 @@ func (r *Reader) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) e
 		return nil
 	}
 	name := r.Config.Postgres.Slot
-	oids, names, err := slot.Identify(ctx, conn, r.Outbox.Adopted())
+	oids, names, err := catalog.Identify(ctx, conn, r.Outbox.Adopted())
 	if err != nil {
 		return err
 	}
@@ -105,8 +106,8 @@ func (r *Reader) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) e
 			return err
 		}
 		if info.Exists && !info.Active && info.Database == r.Hosts.Config().Database { // else this database is a copy
-			return &slot.Error{
-				Kind: slot.ErrUnfit,
+			return &catalog.Error{
+				Kind: catalog.ErrUnfit,
 				Text: fmt.Sprintf("slot %q does not exist, and walpost has published these tables from slot %q, which is now inactive", name, other.Slot),
 				Fix: problem.Do("use --slot %s to continue with the existing slot", shell.Quote(other.Slot)).
 					Or("To create a new slot, pass --snapshot initial, which publishes all rows that Kafka lacks"),
@@ -204,7 +205,7 @@ func (r *Reader) ask(ctx context.Context, conn *pgx.Conn, mode string, left left
 		hint = problem.Do("walpost's tables may have the answer, but this role cannot read them: as their owner, run %q", walpost.InitGrantRelay).
 			Or("Or %s", hint)
 	}
-	return 0, &slot.Error{Kind: slot.ErrUnfit, Text: fmt.Sprintf("slot %q exists, and %s (snapshot.mode=%s)", name, why, mode), Fix: hint}
+	return 0, &catalog.Error{Kind: catalog.ErrUnfit, Text: fmt.Sprintf("slot %q exists, and %s (snapshot.mode=%s)", name, why, mode), Fix: hint}
 }
 
 // forgetSnapshot is the statement after which a snapshot is taken again.
@@ -214,7 +215,7 @@ func forgetSnapshot(name string) string {
 
 // missed is the error for a slot that is gone after walpost has published from it.
 func missed(name string, left *checkpoint.Checkpoint) error {
-	return &slot.Error{
+	return &catalog.Error{
 		Kind: slot.ErrNotFound,
 		Text: fmt.Sprintf("slot %q does not exist, but walpost has published from it up to %s: events committed since then are not in Kafka", name, max(left.LSN, left.Began)),
 		Fix:  problem.Do("%q recreates it and backfills the missing events from the table; add --plan for a preview", walpost.Recover),
@@ -267,8 +268,8 @@ func fromDump(c *checkpoint.Checkpoint, systemID string) bool {
 }
 
 func (r *Reader) inUse() error {
-	return &slot.Error{
-		Kind:     slot.ErrInUse,
+	return &catalog.Error{
+		Kind:     catalog.ErrInUse,
 		Text:     fmt.Sprintf("slot %q is in use, or was a moment ago", r.Config.Postgres.Slot),
 		HintText: "no action is needed: this instance waits for the slot",
 	}

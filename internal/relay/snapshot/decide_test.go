@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestChoose: what happens before the stream, by the mode, by whether the slot is
@@ -122,7 +123,7 @@ func TestChoose(t *testing.T) {
 		switch {
 		case errors.Is(err, slot.ErrNotFound):
 			got = gap
-		case errors.Is(err, slot.ErrUnfit):
+		case errors.Is(err, catalog.ErrUnfit):
 			got = question
 		case err != nil:
 			got = err
@@ -148,7 +149,7 @@ func TestI6AnotherSlotWaits(t *testing.T) {
 	r.Outbox.SnapshotMode = modeNoData
 	check := func(mode string, refused bool) {
 		t.Helper()
-		if err := r.checkOthers(t.Context(), conn, mode); errors.Is(err, slot.ErrUnfit) != refused || err != nil && !refused {
+		if err := r.checkOthers(t.Context(), conn, mode); errors.Is(err, catalog.ErrUnfit) != refused || err != nil && !refused {
 			t.Errorf("%s: got %v", mode, err)
 		}
 	}

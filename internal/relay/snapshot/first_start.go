@@ -14,10 +14,11 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
-func (r *Reader) firstStart() slot.FirstStart {
-	return slot.FirstStart{Publication: r.Config.Postgres.Publication, Slot: r.Config.Postgres.Slot}
+func (r *Reader) firstStart() catalog.FirstStart {
+	return catalog.FirstStart{Publication: r.Config.Postgres.Publication, Slot: r.Config.Postgres.Slot}
 }
 
 // checkFirstStart refuses to create a connector's slot without walpost's tables, unless the publication shows that the
@@ -43,7 +44,7 @@ func (r *Reader) checkFirstStart(ctx context.Context, conn *pgx.Conn, left left)
 	} else if !mayCreate {
 		fix = problem.Do("%q creates only the slot, because this role lacks CREATE on the database", walpost.InitNoTables)
 	}
-	return &slot.Error{
+	return &catalog.Error{
 		Kind: slot.ErrNotFound,
 		Err:  checkpoint.ErrNoStore,
 		Text: fmt.Sprintf("slot %q does not exist, but publication %q does: without its tables, walpost cannot distinguish a first start from a lost slot",
@@ -97,7 +98,7 @@ func (r *Reader) finishFirstStart(ctx context.Context, conn *pgx.Conn, info *slo
 func (r *Reader) askUnlessUnpublished(ctx context.Context, conn *pgx.Conn, mode string, info *slot.Info, left left) (plan, error) {
 	what, question := r.ask(ctx, conn, mode, left)
 	hasNoTables := left.snapshot == checkpoint.SnapshotUnknown && !left.forbidden
-	if !errors.Is(question, slot.ErrUnfit) || !hasNoTables || info.Active || r.UsedTopics == nil || r.Outbox.Predecessor == nil {
+	if !errors.Is(question, catalog.ErrUnfit) || !hasNoTables || info.Active || r.UsedTopics == nil || r.Outbox.Predecessor == nil {
 		return what, question
 	}
 	unpublished, err := r.areRowsUnpublished(ctx, conn)

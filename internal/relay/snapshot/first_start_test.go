@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // firstStartReader returns the reader of a connector that has created its publication, and has no slot yet.
@@ -44,14 +45,14 @@ func TestI6SlotWithoutTables(t *testing.T) {
 		}
 	}
 	check("at the first start", nil)
-	if err := r.finishFirstStart(t.Context(), conn, &slot.Info{Exists: true, Active: true}); !errors.Is(err, slot.ErrInUse) {
+	if err := r.finishFirstStart(t.Context(), conn, &slot.Info{Exists: true, Active: true}); !errors.Is(err, catalog.ErrInUse) {
 		t.Errorf("while another replica creates the slot: %v", err)
 	}
 	check("after that replica has failed", nil)
 	must.OK(t, r.finishFirstStart(t.Context(), conn, &slot.Info{Exists: true}))
 	check("after the slot has existed", slot.ErrNotFound)
 	testkit.ExecOn(t, conn, "select pg_create_physical_replication_slot('"+r.Config.Postgres.Slot+"', temporary => true)")
-	check("when another replica has just created the slot", slot.ErrInUse)
+	check("when another replica has just created the slot", catalog.ErrInUse)
 }
 
 // TestI6NoteThatCannotBeRemoved checks that a role which does not own the publication needs an operator.
@@ -60,7 +61,7 @@ func TestI6NoteThatCannotBeRemoved(t *testing.T) {
 	r, conn := firstStartReader(t)
 	role := testkit.Unique("reader")
 	testkit.ExecOn(t, conn, "create role "+role+"; set role "+role)
-	if err := r.firstStart().End(t.Context(), conn); !errors.Is(err, slot.ErrPublication) {
+	if err := r.firstStart().End(t.Context(), conn); !errors.Is(err, catalog.ErrPublication) {
 		t.Errorf("got %v", err)
 	}
 }

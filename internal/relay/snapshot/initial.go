@@ -17,6 +17,8 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // plan is what happens before the stream.
@@ -127,7 +129,7 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 	only := r.Outbox.SnapshotMode == ModeInitialOnly
 	// Roles may have few connections.
 	_ = conn.Close(ctx)
-	opt := slot.SnapshotOptions{
+	opt := tablescan.SnapshotOptions{
 		Config: at, Application: r.Application, Slot: cfg.Postgres.Slot, Failover: failover,
 		Existing: info.Exists, NoSlot: only, LongRow: int(cfg.Relay.MaxEventBytes), Tables: tables, Order: cfg.Postgres.SnapshotOrder,
 		Check: func(ctx context.Context, conn *pgx.Conn) error {
@@ -183,11 +185,11 @@ func (r *Reader) warnOfLateSnapshot(ctx context.Context, info *slot.Info) {
 
 // initial is the initial snapshot. It records in the checkpoint when it begins and when it is delivered.
 type initial struct {
-	*slot.Snapshot
-	*slot.Pass // nil before Seek
+	*tablescan.Snapshot
+	*tablescan.Pass // nil before Seek
 
 	r         *Reader
-	tables    []*slot.Definition
+	tables    []*catalog.Definition
 	unread    *checkpoint.Gap // see initialTables
 	laterSlot bool            // the slot is created after the delivery, because only its absence shows that the snapshot is owed
 	begun     bool
@@ -199,7 +201,7 @@ type initial struct {
 
 // openWithSlot takes the snapshot, notes that it is owed, and then creates the slot at its position. From then on
 // the slot retains every event, whatever happens to this process.
-func (i *initial) openWithSlot(ctx context.Context, opt slot.SnapshotOptions, systemID string) error {
+func (i *initial) openWithSlot(ctx context.Context, opt tablescan.SnapshotOptions, systemID string) error {
 	conn, err := pg.Connect(ctx, i.r.Hosts.Writable(), i.r.Application)
 	if err != nil {
 		return err
@@ -227,11 +229,11 @@ func (i *initial) openWithSlot(ctx context.Context, opt slot.SnapshotOptions, sy
 	return err
 }
 
-func (i *initial) Tables() []*slot.Definition { return i.tables }
+func (i *initial) Tables() []*catalog.Definition { return i.tables }
 
 func (i *initial) Fingerprint() string { return i.fingerprint }
 
-func (i *initial) Rows(ctx context.Context, table *slot.Definition, each func(row [][]byte, long *slot.Long) error) error {
+func (i *initial) Rows(ctx context.Context, table *catalog.Definition, each func(row [][]byte, long *tablescan.Long) error) error {
 	if !i.begun {
 		if _, err := i.r.note(ctx, checkpoint.SnapshotBegun); err != nil {
 			return err

@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestSnapshotWithoutNamedTopics: the topics of the rows only save a look at others. A snapshot begins without them, too, but not
@@ -32,8 +32,8 @@ func TestSnapshotWithoutNamedTopics(t *testing.T) {
 	own := tables.Own(cfg)
 	at, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
-	var asked []*slot.Definition
-	own.Predecessor = predecessor{topics: func(_ context.Context, tables []*slot.Definition) (map[string]bool, error) {
+	var asked []*catalog.Definition
+	own.Predecessor = predecessor{topics: func(_ context.Context, tables []*catalog.Definition) (map[string]bool, error) {
 		if asked == nil {
 			asked = tables
 			return nil, io.ErrUnexpectedEOF
@@ -56,13 +56,13 @@ func TestSnapshotWithoutNamedTopics(t *testing.T) {
 
 // predecessor is a tables.Predecessor with given answers.
 type predecessor struct {
-	topics    func(context.Context, []*slot.Definition) (map[string]bool, error)
+	topics    func(context.Context, []*catalog.Definition) (map[string]bool, error)
 	published func(context.Context) (published, known bool, why string)
 }
 
 func (predecessor) Delivered() *dedup.Since { return &dedup.Since{} }
 
-func (p predecessor) TopicsOfRows(ctx context.Context, defs []*slot.Definition) (map[string]bool, error) {
+func (p predecessor) TopicsOfRows(ctx context.Context, defs []*catalog.Definition) (map[string]bool, error) {
 	return p.topics(ctx, defs)
 }
 

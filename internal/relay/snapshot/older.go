@@ -6,6 +6,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // readNote returns the state of the rows from before the slot. If neither init nor its script has created the slot,
@@ -40,5 +41,5 @@ func (r *Reader) mayHaveOlderRows(ctx context.Context) (_ bool, err error) {
 	if pg.IsPassing(err) { // the session reports what is wrong with the selection
 		return false, err
 	}
-	return slot.MayHaveOlderRows(ctx, conn, p.Slot, p.Publication, selected.Tables)
+	return catalog.MayHaveOlderRows(ctx, conn, p.Slot, p.Publication, selected.Tables)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Preview returns the rows that a backfill of the plan would read, without a slot. It opens a second
@@ -19,7 +19,7 @@ func Preview(ctx context.Context, conn *pgx.Conn, cfg *config.Config, outbox *ta
 	if err != nil {
 		return nil, err
 	}
-	m.Snapshot, err = slot.PreviewSnapshot(ctx, slot.SnapshotOptions{
+	m.Snapshot, err = tablescan.PreviewSnapshot(ctx, tablescan.SnapshotOptions{
 		Config: conn.Config(), Application: conn.Config().RuntimeParams["application_name"], Slot: cfg.Postgres.Slot,
 		Tables: m.read, Order: cfg.Postgres.SnapshotOrder, WrittenSince: plan.Since, LongRow: int(cfg.Relay.MaxEventBytes),
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // accessSQL returns whether the role can read all of each table, and whether the table is above one of the partitions in $2. It locks no table.
@@ -46,9 +46,9 @@ func (r outboxSource) resolve(ctx context.Context, conn *pgx.Conn, selected back
 	if m.beyond, err = r.Outbox.Beyond(ctx, conn); err != nil {
 		return nil, err
 	}
-	m.emptied = make(map[*slot.Definition]*slot.Error)
+	m.emptied = make(map[*catalog.Definition]*catalog.Error)
 	m.refused = set.In(tables.Unfit, tables.Refused)
-	refuse := func(def *slot.Definition, text, hint string) {
+	refuse := func(def *catalog.Definition, text, hint string) {
 		m.refused = append(m.refused, tables.Table{Name: def.PublishedAs(), Definition: def, State: tables.Refused, Problem: problem.New(text, hint)})
 	}
 	var (
@@ -56,10 +56,10 @@ func (r outboxSource) resolve(ctx context.Context, conn *pgx.Conn, selected back
 		role                    string
 		secured, granted, above bool
 	)
-	result, _ := conn.Query(ctx, accessSQL, slot.OIDsOf(m.tables), slices.Collect(maps.Keys(selected.Tables))) // ForEachRow returns the error
+	result, _ := conn.Query(ctx, accessSQL, catalog.OIDsOf(m.tables), slices.Collect(maps.Keys(selected.Tables))) // ForEachRow returns the error
 	skipped := make(map[uint32]bool)
 	_, err = pgx.ForEachRow(result, []any{&oid, &role, &secured, &granted, &above}, func() error {
-		def := m.tables[slices.IndexFunc(m.tables, func(def *slot.Definition) bool { return def.OID == oid })]
+		def := m.tables[slices.IndexFunc(m.tables, func(def *catalog.Definition) bool { return def.OID == oid })]
 		role := pg.QuoteIdent(role)
 		schema := pg.QuoteIdent(def.Schema)
 		switch {
@@ -76,7 +76,7 @@ func (r outboxSource) resolve(ctx context.Context, conn *pgx.Conn, selected back
 		return nil, pg.Describe(err)
 	}
 	refused := m.refused.Names()
-	m.read = slices.DeleteFunc(slices.Clone(m.tables), func(def *slot.Definition) bool {
+	m.read = slices.DeleteFunc(slices.Clone(m.tables), func(def *catalog.Definition) bool {
 		return skipped[def.OID] || slices.Contains(refused, def.PublishedAs())
 	})
 	return m, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Reader takes snapshots of the outbox tables for one relay. Fill the fields up to Log.
@@ -56,8 +57,8 @@ func (r *Reader) readFingerprint(ctx context.Context, conn *pgx.Conn) (string, e
 	})
 }
 
-// openSnapshot is slot.OpenSnapshot on the server of the session.
-func (r *Reader) openSnapshot(ctx context.Context, opt slot.SnapshotOptions) (*slot.Snapshot, error) {
+// openSnapshot is tablescan.OpenSnapshot on the server of the session.
+func (r *Reader) openSnapshot(ctx context.Context, opt tablescan.SnapshotOptions) (*tablescan.Snapshot, error) {
 	defer r.tellRunning(ctx)()
 	if primary := r.Hosts.Writable(); primary != r.Hosts.Config() {
 		opt.Primary = primary
@@ -66,7 +67,7 @@ func (r *Reader) openSnapshot(ctx context.Context, opt slot.SnapshotOptions) (*s
 		r.Log.Warn("the relay has stopped reading the tables: its lock blocked a migration, which in turn blocked the application's inserts",
 			zap.String("migration_pid", pid), zap.String("hint", "no action is needed: the relay reads the tables again and skips the events that it recognizes in Kafka"))
 	}
-	return slot.OpenSnapshot(ctx, opt)
+	return tablescan.OpenSnapshot(ctx, opt)
 }
 
 // tellRunning runs slot.LogRunning on the primary while a standby decodes, until stop is called.

@@ -9,12 +9,12 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // initialTables returns the tables that the initial snapshot reads. For those that it must not read, it returns a gap
 // without positions, or an error if no relay would report that gap.
-func (r *Reader) initialTables(ctx context.Context, conn *pgx.Conn) ([]*slot.Definition, *checkpoint.Gap, error) {
+func (r *Reader) initialTables(ctx context.Context, conn *pgx.Conn) ([]*catalog.Definition, *checkpoint.Gap, error) {
 	set, err := r.Outbox.Resolve(ctx, conn, tables.ForSnapshot)
 	refused := set.In(tables.Unfit, tables.Refused)
 	if err != nil || len(refused) == 0 {

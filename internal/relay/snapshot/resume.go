@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Seek implements relay.Initial. Only a snapshot that is still owed resumes, and only with the same settings.
@@ -27,7 +28,7 @@ func (i *initial) Seek(ctx context.Context, bookmark string) (resumed bool, err 
 	if left.Checkpoint != nil {
 		oldest = left.PublishedBefore
 	}
-	tables := make([]*slot.Definition, len(i.tables))
+	tables := make([]*catalog.Definition, len(i.tables))
 	for n, table := range i.tables {
 		tables[n] = i.withCondition(table)
 	}

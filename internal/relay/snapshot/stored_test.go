@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -39,11 +39,11 @@ func TestDoubtsGolden(t *testing.T) {
 
 // sampleDoubts returns the doubts about rows that a backfill cannot read, by name.
 func sampleDoubts() map[string]*problem.Error {
-	outbox := &slot.Definition{Table: slot.Table{Schema: "public", Name: "outbox"}}
+	outbox := &catalog.Definition{Table: catalog.Table{Schema: "public", Name: "outbox"}}
 	m := &missing{
-		tables:  []*slot.Definition{outbox},
+		tables:  []*catalog.Definition{outbox},
 		refused: tables.Set{{Name: outbox.Table, Problem: problem.New("permission denied", "grant usage; grant select")}},
-		emptied: map[*slot.Definition]*slot.Error{outbox: {Text: "3 rows have no payload", HintText: "update these rows"}},
+		emptied: map[*catalog.Definition]*catalog.Error{outbox: {Text: "3 rows have no payload", HintText: "update these rows"}},
 	}
 	return map[string]*problem.Error{
 		"table_refused": m.Refused(backfill.Selection{}),

@@ -10,13 +10,14 @@ import (
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 // Survey implements backfill.Rows. It skips the rows that make no record, which the backfill quarantines.
-func (m *missing) Survey(ctx context.Context, def *slot.Definition) (backfill.Survey, error) {
+func (m *missing) Survey(ctx context.Context, def *catalog.Definition) (backfill.Survey, error) {
 	s := backfill.Survey{Topics: make(map[string]bool), Stamped: time.Now()}
-	by := slot.Narrowing{All: true, CheckNewer: func(oldest time.Time, lacksZone bool) error {
+	by := tablescan.Narrowing{All: true, CheckNewer: func(oldest time.Time, lacksZone bool) error {
 		s.Written = oldest
 		s.LacksZone = lacksZone
 		return nil
@@ -33,7 +34,7 @@ func (m *missing) Survey(ctx context.Context, def *slot.Definition) (backfill.Su
 	maker.Snapshot = true
 	maker.Change.Transaction.CommitTime = s.Stamped
 	var record sink.Record
-	err = m.Snapshot.Rows(ctx, def, func(row [][]byte, long *slot.Long) error {
+	err = m.Snapshot.Rows(ctx, def, func(row [][]byte, long *tablescan.Long) error {
 		publish, err := maker.Record(row, long, &record)
 		if event.IsRegistryAway(err) {
 			return err
@@ -50,13 +51,13 @@ func (m *missing) Survey(ctx context.Context, def *slot.Definition) (backfill.Su
 }
 
 // TimeColumn implements backfill.Rows.
-func (m *missing) TimeColumn(ctx context.Context, def *slot.Definition) (slot.TimeColumn, error) {
+func (m *missing) TimeColumn(ctx context.Context, def *catalog.Definition) (tablescan.TimeColumn, error) {
 	return m.Snapshot.TimeColumn(ctx, def, m.configuredTimeColumn(def))
 }
 
 // configuredTimeColumn returns retention.time_column if the table has it, and otherwise "".
-func (m *missing) configuredTimeColumn(def *slot.Definition) string {
-	if slices.ContainsFunc(def.Columns, func(c slot.Column) bool { return c.Name == m.cfg.Retention.TimeColumn }) {
+func (m *missing) configuredTimeColumn(def *catalog.Definition) string {
+	if slices.ContainsFunc(def.Columns, func(c catalog.Column) bool { return c.Name == m.cfg.Retention.TimeColumn }) {
 		return m.cfg.Retention.TimeColumn
 	}
 	return ""

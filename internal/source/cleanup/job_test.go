@@ -21,7 +21,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestCleanupKeptOffForLong: a lock that another process has for a while is nothing to speak of. Each role that may
@@ -54,12 +54,12 @@ func TestCleanupKeptOffForLong(t *testing.T) {
 func TestFailureThatNeedsAnOperator(t *testing.T) {
 	t.Parallel()
 	for err, reported := range map[error]bool{
-		&slot.Error{Kind: slot.ErrDenied}:                      true,
-		&slot.Error{Kind: slot.ErrPublication}:                 true,
+		&catalog.Error{Kind: catalog.ErrDenied}:                true,
+		&catalog.Error{Kind: catalog.ErrPublication}:           true,
 		&pgconn.PgError{Code: pgerrcode.InsufficientPrivilege}: true,
 		&pg.Error{Fix: pg.UseDirectEndpoint}:                   true,
 		&pgconn.PgError{Code: pgerrcode.LockNotAvailable}:      false,
-		&slot.Error{Text: "a replay is reading the table"}:     false,
+		&catalog.Error{Text: "a replay is reading the table"}:  false,
 	} {
 		j := &Job{Config: &config.Config{}, Log: zap.NewNop()}
 		j.Config.Retention.Interval = 5 * time.Minute

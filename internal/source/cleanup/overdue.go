@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // kept is a failure of the cleanup, and when it began.
@@ -31,8 +31,8 @@ const busy = 24 * time.Hour
 
 // needsOperator reports whether no retry can resolve a failure.
 func needsOperator(err error) bool {
-	denied := errors.Is(err, slot.ErrDenied) || pg.SQLState(err) == pgerrcode.InsufficientPrivilege
-	return denied || errors.Is(err, slot.ErrPublication) || pg.NeedsOwnSession(err)
+	denied := errors.Is(err, catalog.ErrDenied) || pg.SQLState(err) == pgerrcode.InsufficientPrivilege
+	return denied || errors.Is(err, catalog.ErrPublication) || pg.NeedsOwnSession(err)
 }
 
 // bearable reports whether a failure may still pass by itself, and is too recent for the status.

@@ -20,7 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/record/zone"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Tables describes the outbox tables for a sweep. An unfit or refused table has only its definition and the reason.
@@ -42,12 +42,12 @@ func Tables(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox, cfg *con
 		}
 		found, ok := plan.(route.LookupPlan)
 		if !ok || found.Columns().ID == "" {
-			return nil, &slot.Error{Kind: slot.ErrTable, Text: "cannot determine which column of " + def.String() + " contains the event id", HintText: "set the id column in postgres.tables"}
+			return nil, &catalog.Error{Kind: catalog.ErrTable, Text: "cannot determine which column of " + def.String() + " contains the event id", HintText: "set the id column in postgres.tables"}
 		}
 		c := found.Columns()
 		tables[i] = retention.Table{Def: def, ID: c.ID, AggregateType: c.AggregateType, AggregateID: c.AggregateID, NoID: outbox.NoID}
 		for _, name := range []string{"tenant_id", "tenant"} {
-			if tables[i].Tenant == "" && slices.ContainsFunc(def.Columns, func(c slot.Column) bool { return c.Name == name }) {
+			if tables[i].Tenant == "" && slices.ContainsFunc(def.Columns, func(c catalog.Column) bool { return c.Name == name }) {
 				tables[i].Tenant = name
 			}
 		}

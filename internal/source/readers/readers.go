@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Reader is a slot or cursor that has a checkpoint.
@@ -88,7 +88,7 @@ func (g *Group) Flags(r *Reader) string {
 	if g.Own.Polls() {
 		flags = "--source slot " + flags
 	}
-	if name := slot.MarkedName(r.Publication); name != "" && name != slot.MarkedName(g.Own.Publication) {
+	if name := catalog.MarkedName(r.Publication); name != "" && name != catalog.MarkedName(g.Own.Publication) {
 		flags += " --publication " + shell.Quote(name)
 	}
 	return flags
@@ -129,7 +129,7 @@ select c.slot as name, s.slot_name is not null or (c.slot = any (@cursors::text[
 
 // Find returns the group of a slot or cursor. routing applies until a relay has stored one. The group has no others if walpost's
 // tables are missing, outdated or unreadable.
-func Find(ctx context.Context, conn *pgx.Conn, name, routing string, tables []slot.Table) (*Group, error) {
+func Find(ctx context.Context, conn *pgx.Conn, name, routing string, tables []catalog.Table) (*Group, error) {
 	g := &Group{Own: Reader{Name: name}}
 	err := pg.Savepoint(ctx, conn, func() error { return g.read(ctx, conn, tables) })
 	if !g.Own.Used {
@@ -141,12 +141,12 @@ func Find(ctx context.Context, conn *pgx.Conn, name, routing string, tables []sl
 	return g, pg.Describe(err)
 }
 
-func (g *Group) read(ctx context.Context, conn *pgx.Conn, tables []slot.Table) error {
+func (g *Group) read(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) error {
 	var polled bool
 	if err := conn.QueryRow(ctx, surveySQL, g.Own.Name).Scan(&g.Alone, &polled); err != nil || g.Alone {
 		return err
 	}
-	oids, names, err := slot.Identify(ctx, conn, tables)
+	oids, names, err := catalog.Identify(ctx, conn, tables)
 	var cursors, leased, marked []string
 	if err == nil && polled {
 		err = conn.QueryRow(ctx, cursorsSQL, names).Scan(&cursors, &leased, &marked)

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Start is a moment from which a reader receives every event. It is both an LSN and a transaction id, so that slots and
@@ -112,8 +113,8 @@ func (g *Group) CheckDrained(ctx context.Context, conn *pgx.Conn) error {
 		if !r.Exists || !r.predates(&g.Own) || Connected(ctx, conn, r) || !r.lags(ctx, conn, &g.Own) {
 			continue
 		}
-		return &slot.Error{
-			Kind: slot.ErrUnfit,
+		return &catalog.Error{
+			Kind: catalog.ErrUnfit,
 			Text: fmt.Sprintf("%s has unpublished events from before %s was created, and newer events would overtake them", r, &g.Own),
 			Fix:  problem.Do("run %q, and start this relay again", walpost.Drain.For(g.Flags(r))),
 		}
@@ -137,7 +138,7 @@ func (r *Reader) lags(ctx context.Context, conn *pgx.Conn, next *Reader) bool {
 		return false
 	}
 	changes, _, _ := slot.PeekChanges(ctx, conn, slot.ChangesOptions{
-		Slot: r.Name, Publication: slot.MarkedName(r.Publication), From: r.LSN, To: next.StartLSN, Wait: 5 * time.Second,
+		Slot: r.Name, Publication: catalog.MarkedName(r.Publication), From: r.LSN, To: next.StartLSN, Wait: 5 * time.Second,
 	})
 	return len(changes) > 0
 }
@@ -160,7 +161,7 @@ func Unpublished(ctx context.Context, conn *pgx.Conn, cursor, before string, mos
 	if c == nil || c.Published == "" {
 		return 0, fmt.Errorf("cursor %q does not exist, or was created in another database", cursor)
 	}
-	t, err := slot.ParseTable(c.Outbox)
+	t, err := catalog.ParseTable(c.Outbox)
 	if err != nil {
 		return 0, err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 var announceHint = problem.If("the change is intended", "announce it with %q", walpost.MaintenanceStart)
@@ -66,7 +66,7 @@ func (w *Watcher) compareRouting(ctx context.Context) ([]health.Finding, error) 
 
 // Unchanged reports whether the last relay has recorded this instance's template, map, tables and routing columns.
 // It is false if they cannot be compared.
-func (w *Watcher) Unchanged(ctx context.Context, tables []slot.Table) bool {
+func (w *Watcher) Unchanged(ctx context.Context, tables []catalog.Table) bool {
 	recorded, err := w.Store.Routing(ctx)
 	if err != nil {
 		return false

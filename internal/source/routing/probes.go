@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/record/rows"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Prefixes of the stored names in a routing.
@@ -49,13 +49,13 @@ type comparison struct {
 }
 
 // probeRouting compares this instance's routing with before.
-func (w *Watcher) probeRouting(ctx context.Context, before routing, tables []slot.Table) (comparison, error) {
+func (w *Watcher) probeRouting(ctx context.Context, before routing, tables []catalog.Table) (comparison, error) {
 	conn, err := pg.Connect(ctx, w.Hosts.Config(), w.Application)
 	if err != nil {
 		return comparison{}, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	defs, err := slot.DescribeTables(ctx, conn, tables)
+	defs, err := catalog.DescribeTables(ctx, conn, tables)
 	if err != nil {
 		return comparison{}, err
 	}
@@ -152,7 +152,7 @@ func (w *Watcher) probeTables(tables []*decoder.Relation) routing {
 		add(topicOf+"logical messages", cfg.Topic)
 	}
 	for _, rel := range tables {
-		table := slot.Table{Schema: rel.Namespace, Name: rel.Name}.String()
+		table := catalog.Table{Schema: rel.Namespace, Name: rel.Name}.String()
 		for _, p := range w.Outbox.Probe(rel, "") {
 			add(topicOf+table, p.Topic)
 			add(keyOf+table, p.Key)

@@ -15,14 +15,14 @@ import (
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // RecordJob returns the job that records the active relay's routing within a second of a change. It sends no statement
 // while the routing is unchanged.
 func (w *Watcher) RecordJob() job.Job {
-	var recorded routing    // nil: not read since this instance became active
-	var probed []slot.Table // the tables at the last record
+	var recorded routing       // nil: not read since this instance became active
+	var probed []catalog.Table // the tables at the last record
 	run := func(ctx context.Context, turn *job.Turn) (_ []health.Finding, err error) {
 		if tables := w.Outbox.Adopted(); turn.First || !slices.Equal(tables, probed) {
 			recorded, probed = nil, tables
@@ -36,7 +36,7 @@ func (w *Watcher) RecordJob() job.Job {
 }
 
 // recordRouting writes what recorded lacks, and returns the result. It probes the tables only if recorded is nil.
-func (w *Watcher) recordRouting(ctx context.Context, recorded routing, tables []slot.Table) (_ routing, err error) {
+func (w *Watcher) recordRouting(ctx context.Context, recorded routing, tables []catalog.Table) (_ routing, err error) {
 	found := comparison{current: routing{}}
 	if recorded == nil {
 		if err := w.AdmitAndRecord(ctx); err != nil { // a relay that has regained the slot may not have compared yet

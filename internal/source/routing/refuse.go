@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // announced is set once this process has seen its change of routing announced. It outlasts the window, because a
@@ -129,7 +129,7 @@ func (w *Watcher) refusalOf(changes []string) error {
 		Fix:  problem.Do("correct that instance's configuration").OrElse(announceHint),
 	}
 	if w.InCommand {
-		err.Err, err.Fix = slot.ErrUnfit, problem.Do("run this command with the relay's configuration").OrElse(announceHint)
+		err.Err, err.Fix = catalog.ErrUnfit, problem.Do("run this command with the relay's configuration").OrElse(announceHint)
 	}
 	return err
 }

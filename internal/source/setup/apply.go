@@ -15,14 +15,14 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Report is the result of Apply.
 type Report struct {
 	Items     []Item // the last one is the slot or a cursor
 	Grants    []Item
-	Warnings  []*slot.Error
+	Warnings  []*catalog.Error
 	StartLSN  string           // where a new slot begins
 	Gaps      []checkpoint.Gap // the open gaps, if this run may have added one
 	Older     int              // the rows before a new slot or cursor that no gap covers, up to MostOlder+1
@@ -157,10 +157,10 @@ func failed(doing string, err error) error {
 		described := pg.Describe(err)
 		return &pg.Error{Text: doing + ": " + described.Text, Fix: described.Remedy(), Err: err}
 	}
-	e := &slot.Error{Kind: slot.ErrServer, Text: doing, SQLState: cause.Code, Err: err, HintText: cause.Hint}
+	e := &catalog.Error{Kind: catalog.ErrServer, Text: doing, SQLState: cause.Code, Err: err, HintText: cause.Hint}
 	switch cause.Code {
 	case pgerrcode.InsufficientPrivilege:
-		e.Kind = slot.ErrDenied
+		e.Kind = catalog.ErrDenied
 		e.Fix = problem.Do("run the output of %q as the owner of the tables, with the CREATE privilege on the database", walpost.InitPrint)
 	case pgerrcode.LockNotAvailable: // the server's hint names the other session
 		e.Fix = problem.Plain(cmp.Or(cause.Hint, "another session holds a lock on the table: run the command again once the lock is released"))
@@ -171,8 +171,8 @@ func failed(doing string, err error) error {
 // rolledBack is failed for a transaction. If that was the run's first, the remedy says that nothing was changed.
 func (a *applier) rolledBack(doing string, err error) error {
 	err = failed(doing, err)
-	e, ok := errors.AsType[*slot.Error](err)
-	if ok && !a.committed && (e.Kind == slot.ErrDenied || e.SQLState == pgerrcode.LockNotAvailable) {
+	e, ok := errors.AsType[*catalog.Error](err)
+	if ok && !a.committed && (e.Kind == catalog.ErrDenied || e.SQLState == pgerrcode.LockNotAvailable) {
 		e.Fix = problem.Do("nothing was changed; %s", e.Remedy())
 	}
 	return err

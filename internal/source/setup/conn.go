@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Conn has the connections of one run. They differ if the DSN asks for a standby and also names the primary: the
@@ -104,8 +105,8 @@ func (c *Conn) checkReplication(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	denial := pg.Describe(err)
-	return &slot.Error{
-		Kind: slot.ErrDenied, Text: denial.Text, SQLState: denial.SQLState, Err: denial,
+	return &catalog.Error{
+		Kind: catalog.ErrDenied, Text: denial.Text, SQLState: denial.SQLState, Err: denial,
 		Fix: denial.Remedy().Or("or have an administrator run the output of %q", walpost.InitPrint),
 	}
 }
@@ -172,8 +173,8 @@ func explainStandby(err error, steps []Step) error {
 }
 
 func needsPrimary(why string, cause error) error {
-	return &slot.Error{
-		Kind: slot.ErrServer, SQLState: pgerrcode.ReadOnlySQLTransaction, Err: cause,
+	return &catalog.Error{
+		Kind: catalog.ErrServer, SQLState: pgerrcode.ReadOnlySQLTransaction, Err: cause,
 		Text:     "the server is a standby, and " + why,
 		HintText: "name the primary in --dsn as well as the standby",
 	}

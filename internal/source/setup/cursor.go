@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/poll"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // pollingState describes the polled table and its cursors.
@@ -59,7 +59,7 @@ func (o *observer) readPolling(ctx context.Context) (err error) {
 }
 
 // readEarlierPolling looks for the traces of a relay in a table that has no cursor.
-func (o *observer) readEarlierPolling(ctx context.Context, t slot.Table) error {
+func (o *observer) readEarlierPolling(ctx context.Context, t catalog.Table) error {
 	s := &o.polling
 	mayHaveRows := func(condition string) (found bool) {
 		err := o.primary.QueryRow(ctx, "select exists (select from "+quoted(t)+" where "+condition+")").Scan(&found)
@@ -83,14 +83,14 @@ func (o *observer) readEarlierPolling(ctx context.Context, t slot.Table) error {
 }
 
 // CheckMarked returns why an existing table cannot be polled with this mark column, which may be empty.
-func CheckMarked(ctx context.Context, conn *pgx.Conn, t slot.Table, markColumn string) error {
+func CheckMarked(ctx context.Context, conn *pgx.Conn, t catalog.Table, markColumn string) error {
 	_, err := polledColumns(ctx, conn, t, markColumn)
 	return err
 }
 
 // polledColumns returns what an existing table has for polling, or why it cannot be polled.
-func polledColumns(ctx context.Context, conn *pgx.Conn, t slot.Table, markColumn string) (poll.Outbox, error) {
-	def, err := slot.FindTable(ctx, conn, t)
+func polledColumns(ctx context.Context, conn *pgx.Conn, t catalog.Table, markColumn string) (poll.Outbox, error) {
+	def, err := catalog.FindTable(ctx, conn, t)
 	if err != nil {
 		return poll.Outbox{}, err
 	}
@@ -100,12 +100,12 @@ func polledColumns(ctx context.Context, conn *pgx.Conn, t slot.Table, markColumn
 const droppedTablesSection = `see "When walpost's tables were dropped" in docs/troubleshooting.md`
 
 // touchedWarnings are for a table that may have been polled before.
-var touchedWarnings = map[Source]*slot.Error{
-	Marks: newError(slot.ErrTable, "some rows are already marked and count as published. "+
+var touchedWarnings = map[Source]*catalog.Error{
+	Marks: newError(catalog.ErrTable, "some rows are already marked and count as published. "+
 		"If walpost polled this table before, the rows that it had quarantined are marked but are not in Kafka",
 		"no action is needed if another program set the marks. "+
 			"Otherwise delete no rows yet, and clear the marks from the oldest quarantined event on: "+droppedTablesSection),
-	Window: newError(slot.ErrTable, "the table already has rows with a tx. "+
+	Window: newError(catalog.ErrTable, "the table already has rows with a tx. "+
 		"If walpost polled it before and its tables were dropped, events that were waiting or quarantined are not in Kafka",
 		"no action is needed if the column was added in advance, or by an interrupted init. "+
 			"Otherwise delete no rows yet: "+droppedTablesSection),

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Source is how a relay reads events.
@@ -51,7 +52,7 @@ type Desired struct {
 	Topic      string // the topic template, if it is known
 	Connector  bool   // the configuration is a Debezium connector's
 
-	Tables         []slot.Table
+	Tables         []catalog.Table
 	Patterns       bool // the relay selects further tables later, so Tables may be empty
 	CreateTables   bool
 	Payload        string // the payload type of a new table; the default is jsonb
@@ -75,10 +76,10 @@ type Desired struct {
 	OtherPublication string
 
 	RelayFlags problem.Flags // completes the commands in notes
-	CheckTable func(*slot.Definition) error
-	CheckIDs   func(context.Context, *pgx.Conn, *slot.Definition) error
-	Progress   func(string)            // announces a long step
-	Confirm    func(*slot.Error) error // gets a warning before any change, and can cancel the run
+	CheckTable func(*catalog.Definition) error
+	CheckIDs   func(context.Context, *pgx.Conn, *catalog.Definition) error
+	Progress   func(string)               // announces a long step
+	Confirm    func(*catalog.Error) error // gets a warning before any change, and can cancel the run
 }
 
 // PublicationChange creates or extends the publication as a connector or a pattern requires.
@@ -108,10 +109,10 @@ func (d Desired) validate() error {
 	case d.polls():
 		return nil
 	case d.Publication == "" || len(d.Publication) > 63:
-		return newError(slot.ErrPublication, fmt.Sprintf("%q is not a valid publication name", d.Publication),
+		return newError(catalog.ErrPublication, fmt.Sprintf("%q is not a valid publication name", d.Publication),
 			"use a name of 1 to 63 bytes")
 	case len(d.Tables) == 0 && d.Source == Slot && !d.Patterns:
-		return newError(slot.ErrTable, "no outbox table is configured", "name one with --table")
+		return newError(catalog.ErrTable, "no outbox table is configured", "name one with --table")
 	}
 	return slot.CheckName(d.Slot)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // TestDumpWarning checks that an administrator's init grants the owners nothing, and that its hint permits pg_dump's reads.
@@ -17,7 +17,7 @@ func TestDumpWarning(t *testing.T) {
 	conn := testkit.Connect(t, dsn)
 	cfg, err := pg.ParseDSN(dsn)
 	must.OK(t, err)
-	opt := Desired{Slot: testkit.Unique("dump"), Publication: "p", Tables: []slot.Table{{Schema: "public", Name: "box"}}, CreateTables: true, Checkpoint: true}
+	opt := Desired{Slot: testkit.Unique("dump"), Publication: "p", Tables: []catalog.Table{{Schema: "public", Name: "box"}}, CreateTables: true, Checkpoint: true}
 	_, err = Install(t.Context(), cfg, opt)
 	must.OK(t, err)
 	var readAll string

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Default privileges can open a new outbox to anybody: Supabase grants tables in schema public to the roles of its
@@ -39,7 +39,7 @@ func (d Desired) grantees() []string {
 }
 
 // noteDefaultPrivileges says in the item of a table what has become of the default privileges.
-func noteDefaultPrivileges(ctx context.Context, conn *pgx.Conn, d Desired, t slot.Table, s *Item) error {
+func noteDefaultPrivileges(ctx context.Context, conn *pgx.Conn, d Desired, t catalog.Table, s *Item) error {
 	rows, _ := conn.Query(ctx, defaultsSQL, pg.QuoteQualified(t.Schema, t.Name), d.grantees())
 	var revoked, kept, notes []string
 	var role string
@@ -68,7 +68,7 @@ func noteDefaultPrivileges(ctx context.Context, conn *pgx.Conn, d Desired, t slo
 }
 
 // exposureWarning names the tables that open roles can use.
-func exposureWarning(roles, exposed []string) *slot.Error {
+func exposureWarning(roles, exposed []string) *catalog.Error {
 	from := " from " + strings.Join(roles, ", ")
 	outboxes := slices.DeleteFunc(slices.Clone(exposed), func(name string) bool { return strings.HasPrefix(name, "walpost.") })
 	var where, revokes []string
@@ -78,8 +78,8 @@ func exposureWarning(roles, exposed []string) *slot.Error {
 	if len(outboxes) < len(exposed) {
 		where, revokes = append(where, "the tables of schema walpost"), append(revokes, "revoke all on all tables in schema walpost"+from)
 	}
-	return &slot.Error{
-		Kind: slot.ErrTable,
+	return &catalog.Error{
+		Kind: catalog.ErrTable,
 		Text: "privileges on " + strings.Join(where, " and ") + " are granted to " + strings.Join(roles, ", ") +
 			": any client with such a role may be able to read events, or write events that reach Kafka",
 		HintText: "unless the application or the relay needs them: " + strings.Join(revokes, "; "),
@@ -98,9 +98,9 @@ select array(
    order by 1)`
 
 // dumpWarning leaves the grant for pg_dump to the operator, because the quarantine contains payloads.
-func dumpWarning(roles []string) *slot.Error {
+func dumpWarning(roles []string) *catalog.Error {
 	grant := fmt.Sprintf("grant usage on schema walpost to %[1]s; grant select on all tables in schema walpost to %[1]s; "+
 		"grant select on all sequences in schema walpost to %[1]s", strings.Join(roles, ", "))
 	text := "pg_dump of this database fails as role " + strings.Join(roles, " or ") + ", which cannot read everything in the schema walpost"
-	return newError(slot.ErrDenied, text, "if that role takes backups, and may see the payloads of quarantined events: "+grant)
+	return newError(catalog.ErrDenied, text, "if that role takes backups, and may see the payloads of quarantined events: "+grant)
 }

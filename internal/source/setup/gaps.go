@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // planSlotGaps plans the gaps of a slot that stays: for a missing publication, and for walpost's missing tables,
@@ -40,8 +41,8 @@ func (p *planner) planSlotGaps() {
 		}
 		p.planGap(creating, gap)
 	case p.Connector && (relayStreams || !s.info.Active):
-		p.add(Step{Warning: &slot.Error{
-			Kind: slot.ErrTable,
+		p.add(Step{Warning: &catalog.Error{
+			Kind: catalog.ErrTable,
 			Text: fmt.Sprintf("slot %q is older than walpost's tables. If earlier ones were dropped, the events in their quarantine are not in Kafka", p.Slot),
 			Fix:  problem.Do("no action is needed if this database never had them. Otherwise delete no rows yet, and run %q while the relay runs", walpost.Verify),
 		}})
@@ -133,7 +134,7 @@ func (a *applier) resumeCheckpoint(ctx context.Context, systemID string) (*check
 	if err != nil {
 		return nil, "", err
 	}
-	oids, names, err := slot.Identify(ctx, a.primary, a.Tables)
+	oids, names, err := catalog.Identify(ctx, a.primary, a.Tables)
 	if err != nil {
 		return nil, "", err
 	}

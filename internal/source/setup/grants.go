@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // The grants are built without a connection, so that --print shows exactly what Apply runs. Where
@@ -118,7 +118,7 @@ func (p *planner) checkRoles() error {
 			create += " replication"
 		}
 		if _, exists := p.roles[role]; !exists {
-			return newError(slot.ErrServer, "role "+pg.QuoteIdent(role)+" does not exist", "as an administrator: "+create+" password '...'")
+			return newError(catalog.ErrServer, "role "+pg.QuoteIdent(role)+" does not exist", "as an administrator: "+create+" password '...'")
 		}
 	}
 	return nil
@@ -152,7 +152,7 @@ func (p *planner) planGrants() error {
 
 // ormGrant returns the grant for a writer that reads its new row back and names the columns with defaults.
 // It leaves out the columns that polling relies on. A table that cannot be inspected is assumed to be walpost's.
-func (p *planner) ormGrant(t slot.Table, role string) string {
+func (p *planner) ormGrant(t catalog.Table, role string) string {
 	var columns []string
 	for _, c := range cmp.Or(p.tables[t].def, defaultDefinition(t, p.payload())).Columns {
 		if c.Name == "created_at" && p.Source != Marks || c.Name == "seq" && !p.polls() {
@@ -180,8 +180,8 @@ func (a *applier) grant(ctx context.Context) error {
 		return failed(doing, err)
 	}
 	err = cmp.Or(err, a.notGranted)
-	return &slot.Error{
-		Kind: slot.ErrDenied, Text: doing, SQLState: pg.SQLState(err), Err: err,
+	return &catalog.Error{
+		Kind: catalog.ErrDenied, Text: doing, SQLState: pg.SQLState(err), Err: err,
 		HintText: "no privilege was granted; add --print, and have the owner of that object or an administrator run the SQL",
 	}
 }
@@ -219,7 +219,7 @@ func (p *planner) withConnectorGrants(create Step) []Step {
 func (a *applier) tryGrant(ctx context.Context) error {
 	if err := pg.Savepoint(ctx, a.primary, func() error { return a.grant(ctx) }); err != nil {
 		fix := problem.Do("if the relay uses another role than this command, run %q", walpost.InitGrantRelay)
-		a.step.Warning = &slot.Error{Kind: slot.ErrDenied, Text: "the connector's user cannot use walpost's tables", Err: err, Fix: fix}
+		a.step.Warning = &catalog.Error{Kind: catalog.ErrDenied, Text: "the connector's user cannot use walpost's tables", Err: err, Fix: fix}
 	}
 	return nil
 }

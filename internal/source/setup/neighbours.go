@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // neighbour is another slot or cursor that has published the same tables.
@@ -32,8 +33,8 @@ func (n neighbour) blocks(topic string) bool {
 }
 
 // neighbours returns the neighbours of a slot or cursor. There are none if walpost's tables are missing or unreadable.
-func (c *Conn) neighbours(ctx context.Context, name string, tables []slot.Table) ([]neighbour, error) {
-	oids, names, err := slot.Identify(ctx, c.primary, tables)
+func (c *Conn) neighbours(ctx context.Context, name string, tables []catalog.Table) ([]neighbour, error) {
+	oids, names, err := catalog.Identify(ctx, c.primary, tables)
 	if err != nil {
 		return nil, err
 	}
@@ -152,13 +153,13 @@ func kind(name string) string {
 
 // describe explains to the operator of the slot or cursor name who can publish the neighbour's quarantined events.
 // begun says that name has a position of its own, and so needs nothing that the neighbour has not sent.
-func (n neighbour) describe(name string, begun bool) *slot.Error {
+func (n neighbour) describe(name string, begun bool) *catalog.Error {
 	events := fmt.Sprintf("%d events remain", n.Events)
 	if n.Events == 1 {
 		events = "1 event remains"
 	}
 	own := fmt.Sprintf("%s %q", kind(name), name)
-	e := &slot.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("%s in the quarantine of %s %q, which ", events, kind(n.Slot), n.Slot)}
+	e := &catalog.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("%s in the quarantine of %s %q, which ", events, kind(n.Slot), n.Slot)}
 	switch {
 	case n.isOrphan():
 		e.Text += "was dropped: no relay publishes from that quarantine"
@@ -189,14 +190,14 @@ func (n neighbour) describe(name string, begun bool) *slot.Error {
 // would publish the successors of the neighbour's events first (I2).
 func (n neighbour) refusal(name string, begun bool) error {
 	e := n.describe(name, begun)
-	e.Kind = slot.ErrUnfit
+	e.Kind = catalog.ErrUnfit
 	e.Text += "; newer events of the same aggregates would overtake them"
 	return e
 }
 
-// CheckPredecessors returns that refusal, of the kind slot.ErrUnfit, until a relay of this name has run. topic is the
+// CheckPredecessors returns that refusal, of the kind catalog.ErrUnfit, until a relay of this name has run. topic is the
 // topic template, or empty if there is none.
-func CheckPredecessors(ctx context.Context, conn *pgx.Conn, name, topic string, tables []slot.Table) error {
+func CheckPredecessors(ctx context.Context, conn *pgx.Conn, name, topic string, tables []catalog.Table) error {
 	own, err := readCheckpoint(ctx, conn, name)
 	if err != nil || own != nil && own.Epoch > 0 {
 		return err
@@ -210,7 +211,7 @@ func CheckPredecessors(ctx context.Context, conn *pgx.Conn, name, topic string, 
 }
 
 // Stranded describes the quarantined events of the neighbours that no longer exist or have no relay.
-func Stranded(ctx context.Context, conn *pgx.Conn, name string, tables []slot.Table) (list []*slot.Error, err error) {
+func Stranded(ctx context.Context, conn *pgx.Conn, name string, tables []catalog.Table) (list []*catalog.Error, err error) {
 	others, err := borrow(conn).neighbours(ctx, name, tables)
 	others = slices.DeleteFunc(others, func(n neighbour) bool { return n.Events == 0 })
 	if err != nil || len(others) == 0 {
@@ -243,7 +244,7 @@ func Stranded(ctx context.Context, conn *pgx.Conn, name string, tables []slot.Ta
 
 // CheckKnown refuses to make a slot that walpost has never known, while another one publishes the same tables: it
 // is likely that the other one is meant. "walpost init" makes it all the same.
-func CheckKnown(ctx context.Context, conn *pgx.Conn, name string, tables []slot.Table) error {
+func CheckKnown(ctx context.Context, conn *pgx.Conn, name string, tables []catalog.Table) error {
 	own, err := readCheckpoint(ctx, conn, name)
 	if err != nil || own != nil {
 		return err
@@ -256,7 +257,7 @@ func CheckKnown(ctx context.Context, conn *pgx.Conn, name string, tables []slot.
 	for i := range list {
 		others[i] = fmt.Sprintf("%q", list[i].Slot)
 	}
-	return &slot.Error{
+	return &catalog.Error{
 		Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q never existed; walpost has published these tables from slot %s", name, strings.Join(others, ", ")),
 		Fix: problem.Do("select the existing one with %s, or run %q to create a slot with the new name",
 			checkpoint.RelayFlags(list[0].Slot), walpost.Init),

@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // State is what Observe has found. Each field named unfit holds the verdict of checks that the relay makes too.
@@ -15,7 +16,7 @@ type State struct {
 	lockout     *lockout
 	own         ownTablesState
 	readers     otherReaders
-	tables      map[slot.Table]tableState
+	tables      map[catalog.Table]tableState
 	publication publicationState
 	slot        slotState
 	polling     pollingState
@@ -73,7 +74,7 @@ func (o *observer) readServer(ctx context.Context) error {
 // refusal returns why the server cannot have any source, or nil.
 func (s serverState) refusal() error {
 	if s.unfit == nil && s.version > 0 && s.version < 130000 { // polling needs pg_snapshot and xid8
-		return newError(slot.ErrServer, "PostgreSQL 13 or later is needed", "upgrade the server")
+		return newError(catalog.ErrServer, "PostgreSQL 13 or later is needed", "upgrade the server")
 	}
 	return s.unfit
 }

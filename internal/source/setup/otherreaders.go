@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // otherReaders are those that may receive the rows of walpost's tables. PostgreSQL does not record which publication
@@ -49,14 +49,14 @@ func (o *observer) readOtherReaders(ctx context.Context) error {
 	return nil
 }
 
-func (r otherReaders) warning() *slot.Error {
+func (r otherReaders) warning() *catalog.Error {
 	if len(r.publications) == 0 || len(r.slots) == 0 {
 		return nil
 	}
 	text := fmt.Sprintf("publication %s is FOR ALL TABLES, so the reader of slot %s may receive the rows of walpost's tables, "+
 		"including quarantined payloads: a connector can fail on them, and a subscriber stops",
 		strings.Join(r.publications, ", "), strings.Join(r.slots, ", "))
-	return newError(slot.ErrPublication, text, "first add walpost to schema.exclude.list of each connector without an include list, "+
+	return newError(catalog.ErrPublication, text, "first add walpost to schema.exclude.list of each connector without an include list, "+
 		"unless it has slot.drop.on.stop=true, and give each subscriber a publication that lists its tables: see "+otherReadersPage)
 }
 
@@ -81,7 +81,7 @@ func (a *applier) confirm(context.Context) error {
 }
 
 // OtherReadersWarning returns the plan's warning about the readers of other slots than the named one, or nil.
-func OtherReadersWarning(ctx context.Context, conn *pgx.Conn, name string) (*slot.Error, error) {
+func OtherReadersWarning(ctx context.Context, conn *pgx.Conn, name string) (*catalog.Error, error) {
 	o := observer{Conn: borrow(conn), Desired: Desired{Slot: name}}
 	err := o.readOtherReaders(ctx)
 	return o.readers.warning(), err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // partitionKeysSQL lists the columns that decide between published partitions: those in the partition key, also in an
@@ -48,14 +48,14 @@ func (k partitionKey) mayChange() bool {
 
 // movementWarnings names the partition keys that an update may change. PostgreSQL then moves the row, and logical
 // decoding reports an insert that cannot be told from a new event.
-func movementWarnings(keys []partitionKey) (warnings []*slot.Error) {
+func movementWarnings(keys []partitionKey) (warnings []*catalog.Error) {
 	reported := make(map[string]bool) // subpartitions usually repeat one key
 	for _, key := range keys {
 		if key.mayChange() && !reported[key.Column] {
 			reported[key.Column] = true
 			text := "table " + key.Table + " is partitioned by " + pg.QuoteIfNeeded(key.Column) +
 				": an update of that column can move a row to another partition, which publishes its event again"
-			warnings = append(warnings, newError(slot.ErrTable, text, "do not update that column (walpost does not need rows "+
+			warnings = append(warnings, newError(catalog.ErrTable, text, "do not update that column (walpost does not need rows "+
 				"marked as published), or partition by one that never changes, such as the insert time"))
 		}
 	}
@@ -72,26 +72,26 @@ select array(select distinct format('%I.%I', n.nspname, c.relname)
               order by 1)`
 
 // PartitionWarnings returns the ways in which logical decoding can repeat the events of a partitioned outbox.
-func PartitionWarnings(ctx context.Context, conn *pgx.Conn, outbox []slot.Table) ([]*slot.Error, error) {
+func PartitionWarnings(ctx context.Context, conn *pgx.Conn, outbox []catalog.Table) ([]*catalog.Error, error) {
 	var r risks
 	err := r.readPartitions(ctx, conn, outbox)
 	return r.warnings(), err
 }
 
-func (r *risks) readPartitions(ctx context.Context, conn *pgx.Conn, outbox []slot.Table) error {
+func (r *risks) readPartitions(ctx context.Context, conn *pgx.Conn, outbox []catalog.Table) error {
 	err := conn.QueryRow(ctx, defaultPartitionsSQL, tables.QuoteEach(outbox)).Scan(&r.defaultPartitions)
 	return failed("check the partitions of the outbox", err)
 }
 
 // defaultPartitionWarning returns one warning for all default partitions. Rows leave one only by a delete and an
 // insert, and logical decoding cannot distinguish that insert from a new event.
-func defaultPartitionWarning(names []string) *slot.Error {
+func defaultPartitionWarning(names []string) *catalog.Error {
 	name := names[0]
 	if len(names) > 1 {
 		name += fmt.Sprintf(" (and %d more)", len(names)-1)
 	}
-	return &slot.Error{
-		Kind:     slot.ErrTable,
+	return &catalog.Error{
+		Kind:     catalog.ErrTable,
 		Text:     "the outbox has the default partition " + name + ": rows that are moved out of it by delete and insert, as pg_partman does, are published twice",
 		HintText: "create partitions ahead of time so that it stays empty, and do not move its rows (pg_partman's partition_data_* functions); consumers can drop the duplicates by id",
 	}

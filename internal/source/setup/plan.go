@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Outcome is what a step does to its object.
@@ -42,7 +42,7 @@ const (
 // Step is one part of a plan. All its fields are optional.
 type Step struct {
 	Item
-	Warning *slot.Error
+	Warning *catalog.Error
 
 	phase   phase
 	comment string                                // Print writes it before sql
@@ -102,7 +102,7 @@ func (p *planner) checkServer() error {
 	case p.server.refusal() != nil:
 		return p.server.refusal()
 	case p.polls() && p.server.standby:
-		return newError(slot.ErrServer, "the server is a read-only standby", "name the primary in postgres.dsn")
+		return newError(catalog.ErrServer, "the server is a read-only standby", "name the primary in postgres.dsn")
 	case p.lockout != nil:
 		return p.lockout.refusal(p.Desired)
 	}
@@ -110,6 +110,6 @@ func (p *planner) checkServer() error {
 }
 
 // newError returns a refusal or a warning with a plain hint.
-func newError(kind error, text, hint string) *slot.Error {
-	return &slot.Error{Kind: kind, Text: text, HintText: hint}
+func newError(kind error, text, hint string) *catalog.Error {
+	return &catalog.Error{Kind: kind, Text: text, HintText: hint}
 }

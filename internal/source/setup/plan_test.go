@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 var (
@@ -28,8 +29,8 @@ func installed(source Source) *scenario {
 	s := &scenario{Desired: Desired{Source: source, Slot: "s", Publication: "p", Tables: outboxEvents, Checkpoint: true}}
 	s.server = serverState{version: 180000, user: "owner"}
 	s.own = ownTablesState{hasSchema: true, exist: true, remains: true}
-	s.tables = map[slot.Table]tableState{box: {def: &slot.Definition{Table: box}}}
-	s.publication.found = &slot.Publication{Insert: true}
+	s.tables = map[catalog.Table]tableState{box: {def: &catalog.Definition{Table: box}}}
+	s.publication.found = &catalog.Publication{Insert: true}
 	s.slot = slotState{info: slot.Info{Exists: true}, stored: &checkpoint.Checkpoint{PublishedBefore: "7"}}
 	s.polling.columns = poll.Outbox{Tx: true, Prepared: true}
 	s.polling.cursors = map[string]*checkpoint.Cursor{"s": {Outbox: box.String()}}
@@ -43,7 +44,9 @@ func noTable(s *scenario)       { s.tables = nil }
 func createTable(s *scenario)   { s.CreateTables = true }
 func noPublication(s *scenario) { s.publication.found = nil }
 func allTables(s *scenario)     { s.publication.found.AllTables = true }
-func otherTable(s *scenario)    { s.publication.others = []slot.Table{{Schema: "public", Name: "orders"}} }
+func otherTable(s *scenario) {
+	s.publication.others = []catalog.Table{{Schema: "public", Name: "orders"}}
+}
 func noOwnTables(s *scenario)   { s.own = ownTablesState{lacking: true} }
 func noSlot(s *scenario)        { s.slot.info.Exists = false }
 func foreignSlot(s *scenario)   { s.slot.stored = nil }
@@ -88,28 +91,28 @@ func TestPlanRefuses(t *testing.T) {
 		kind    error
 		hint    string // what the hint must name
 	}{
-		"missing role":     {Slot, changes{func(s *scenario) { s.Writers = []string{"shop"} }}, slot.ErrServer, `role "shop"`},
+		"missing role":     {Slot, changes{func(s *scenario) { s.Writers = []string{"shop"} }}, catalog.ErrServer, `role "shop"`},
 		"unfit server":     {Slot, changes{func(s *scenario) { s.server.unfit = errVerdict }}, errVerdict, ""},
-		"old server":       {Window, changes{func(s *scenario) { s.server.version = 120000 }}, slot.ErrServer, "upgrade"},
-		"polled standby":   {Window, changes{standby}, slot.ErrServer, "postgres.dsn"},
-		"gap on a standby": {Slot, changes{standby, noSlot}, slot.ErrServer, "--dsn"},
-		"locked out":       {Slot, changes{func(s *scenario) { s.lockout = &lockout{"a", "b", false} }}, slot.ErrDenied, "--grant-relay b"},
-		"no membership":    {Marks, changes{func(s *scenario) { s.lockout = &lockout{"a", "b", true} }}, slot.ErrDenied, "grant b to a"},
+		"old server":       {Window, changes{func(s *scenario) { s.server.version = 120000 }}, catalog.ErrServer, "upgrade"},
+		"polled standby":   {Window, changes{standby}, catalog.ErrServer, "postgres.dsn"},
+		"gap on a standby": {Slot, changes{standby, noSlot}, catalog.ErrServer, "--dsn"},
+		"locked out":       {Slot, changes{func(s *scenario) { s.lockout = &lockout{"a", "b", false} }}, catalog.ErrDenied, "--grant-relay b"},
+		"no membership":    {Marks, changes{func(s *scenario) { s.lockout = &lockout{"a", "b", true} }}, catalog.ErrDenied, "grant b to a"},
 		"unfit slot":       {Slot, changes{func(s *scenario) { s.slot.unfit = errVerdict }}, errVerdict, ""},
-		"predecessor":      {Slot, changes{predecessor}, slot.ErrUnfit, "--slot old"},
-		"missing table":    {Slot, changes{noTable}, slot.ErrTable, "--create-table"},
+		"predecessor":      {Slot, changes{predecessor}, catalog.ErrUnfit, "--slot old"},
+		"missing table":    {Slot, changes{noTable}, catalog.ErrTable, "--create-table"},
 		"unfit table":      {Slot, changes{func(s *scenario) { s.tables[box] = tableState{unfit: errVerdict} }}, errVerdict, ""},
 		"unfit new table": {Slot, changes{noTable, createTable, func(s *scenario) {
-			s.CheckTable = func(*slot.Definition) error { return errVerdict }
-		}}, slot.ErrTable, "--create-table"},
-		"new table, marks":    {Marks, changes{noTable, createTable}, slot.ErrTable, "--mark-column"},
+			s.CheckTable = func(*catalog.Definition) error { return errVerdict }
+		}}, catalog.ErrTable, "--create-table"},
+		"new table, marks":    {Marks, changes{noTable, createTable}, catalog.ErrTable, "--mark-column"},
 		"unfit publication":   {Slot, changes{func(s *scenario) { s.publication.unfit = errVerdict }}, errVerdict, ""},
-		"all tables":          {Slot, changes{allTables}, slot.ErrPublication, "--publication"},
-		"updates":             {Slot, changes{func(s *scenario) { s.publication.found.Update = true }}, slot.ErrPublication, "publish = 'insert'"},
-		"other table":         {Slot, changes{otherTable}, slot.ErrPublication, "drop table"},
-		"other outbox":        {Slot, changes{noTable, createTable, otherTable}, slot.ErrPublication, "--table public.orders"},
-		"foreign publication": {Slot, changes{noTable, createTable, foreignSlot}, slot.ErrPublication, "--publication"},
-		"foreign slot":        {Slot, changes{noPublication, foreignSlot}, slot.ErrPublication, "--slot"},
+		"all tables":          {Slot, changes{allTables}, catalog.ErrPublication, "--publication"},
+		"updates":             {Slot, changes{func(s *scenario) { s.publication.found.Update = true }}, catalog.ErrPublication, "publish = 'insert'"},
+		"other table":         {Slot, changes{otherTable}, catalog.ErrPublication, "drop table"},
+		"other outbox":        {Slot, changes{noTable, createTable, otherTable}, catalog.ErrPublication, "--table public.orders"},
+		"foreign publication": {Slot, changes{noTable, createTable, foreignSlot}, catalog.ErrPublication, "--publication"},
+		"foreign slot":        {Slot, changes{noPublication, foreignSlot}, catalog.ErrPublication, "--slot"},
 		"unfit for polling":   {Window, changes{func(s *scenario) { s.polling.unfit = errVerdict }}, errVerdict, ""},
 		"shares, orphan":      {Marks, changes{orphan, func(s *scenario) { s.Shares = 2 }}, slot.ErrNotFound, "--shares 1"},
 	} {
@@ -191,16 +194,16 @@ func TestPlanSteps(t *testing.T) {
 
 func TestRiskWarnings(t *testing.T) {
 	t.Parallel()
-	of := func(r risks) []*slot.Error { return r.warnings() }
+	of := func(r risks) []*catalog.Error { return r.warnings() }
 	old := checkpoint.Neighbour{Slot: "old", Events: 2}
 	cursor := checkpoint.Neighbour{Slot: "old.poll", Events: 2}
-	for names, warnings := range map[string][]*slot.Error{
+	for names, warnings := range map[string][]*catalog.Error{
 		"--checks trigger":            of(risks{withoutTrigger: []string{"box"}}),
 		"revoke all on box from anon": of(risks{openRoles: []string{"anon"}, exposed: []string{"box"}}),
 		"schema walpost to shop":      of(risks{cannotDump: []string{"shop"}}),
 		"by done":                     of(risks{partitionKeys: []partitionKey{{Column: "created_at"}, {Column: "done"}, {Column: "done"}}}),
 		"partition rest":              of(risks{defaultPartitions: []string{"rest", "more"}}),
-		"box (n) where sent is null":  {markIndexWarning(box, poll.Outbox{Table: scan.Table{Definition: &slot.Definition{}, Number: "n"}}, "sent", []string{"box"})},
+		"box (n) where sent is null":  {markIndexWarning(box, poll.Outbox{Table: scan.Table{Definition: &catalog.Definition{}, Number: "n"}}, "sent", []string{"box"})},
 		"walpost recover":             {neighbour{Neighbour: old}.describe("s", false)},
 		"--leave-gap":                 {neighbour{Neighbour: old, exists: true}.describe("s", false)},
 		"walpost.poll_cursor":         {neighbour{Neighbour: cursor, exists: true}.describe("s", false)},

@@ -12,13 +12,13 @@ import (
 
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // polledTable adds the column tx and two indexes to an outbox. Its statements consult the catalog themselves, so that
 // init and its printed script share them, and both can be repeated after an interruption.
 type polledTable struct {
-	slot.Table
+	catalog.Table
 	number string // the sequence column
 }
 
@@ -108,7 +108,7 @@ const concurrentSQL = `
 
 // planTxColumn adds the column tx and the indexes to the step of a table. An existing table is indexed concurrently
 // beforehand, which plain SQL cannot do conditionally.
-func (p *planner) planTxColumn(t slot.Table, step *Step) {
+func (p *planner) planTxColumn(t catalog.Table, step *Step) {
 	table := polledTable{t, cmp.Or(p.polling.columns.Number, "seq")}
 	if p.tables[t].def == nil {
 		const why = "-- The transaction id tx identifies new rows, and the sequence column seq determines their order.\n"
@@ -120,7 +120,7 @@ func (p *planner) planTxColumn(t slot.Table, step *Step) {
 	if p.script {
 		const risk = "if the table has rows and lacks the indexes for polling, this script blocks writes and reads while it builds them"
 		const advice = "to avoid that, first run these one by one (for partitions, or if seq is unique, see " + migrationsPage + "):"
-		warning := newError(slot.ErrTable, risk, advice+fmt.Sprintf(strings.ReplaceAll(concurrentSQL, "\n ", ""), quoted(t)))
+		warning := newError(catalog.ErrTable, risk, advice+fmt.Sprintf(strings.ReplaceAll(concurrentSQL, "\n ", ""), quoted(t)))
 		comment := "Warning: " + risk + ";\n" + advice + fmt.Sprintf(concurrentSQL, quoted(t))
 		p.add(Step{phase: preparing, Warning: warning, comment: comment})
 	}
@@ -162,8 +162,8 @@ func (t polledTable) buildIndexes(ctx context.Context, conn *pgx.Conn, progress 
 	for _, statement := range statements {
 		_, err := conn.Exec(ctx, statement)
 		if code := pg.SQLState(err); code == pgerrcode.QueryCanceled || code == pgerrcode.LockNotAvailable {
-			return &slot.Error{
-				Kind: slot.ErrServer, Text: statement, SQLState: code, Err: err,
+			return &catalog.Error{
+				Kind: catalog.ErrServer, Text: statement, SQLState: code, Err: err,
 				HintText: "run the command again on a direct connection: through a pooler, the role's timeouts apply to the build",
 			}
 		}
@@ -233,7 +233,7 @@ func (p *planner) planTxComment() {
 	p.add(Step{phase: finishing, run: func(a *applier, ctx context.Context) error {
 		if err := execWithoutTimeout(ctx, a.primary, statement); err != nil {
 			const text = "could not add walpost's comment to the column tx, so no gap is recorded if walpost's tables are dropped"
-			a.step.Warning = &slot.Error{Kind: slot.ErrTable, Text: text, Err: err, HintText: "run this command again as the table's owner"}
+			a.step.Warning = &catalog.Error{Kind: catalog.ErrTable, Text: text, Err: err, HintText: "run this command again as the table's owner"}
 		}
 		return nil
 	}})

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -24,7 +24,7 @@ create table rest partition of ` + polledName + ` default partition by list (n);
 create table two partition of rest default`
 )
 
-var polledOptions = Desired{Source: Window, Slot: "walpost.poll", Tables: []slot.Table{{Schema: "public", Name: strings.Trim(polledName, `"`)}}}
+var polledOptions = Desired{Source: Window, Slot: "walpost.poll", Tables: []catalog.Table{{Schema: "public", Name: strings.Trim(polledName, `"`)}}}
 
 func initPoll(t *testing.T, dsn string) (*Report, error) {
 	cfg, err := pg.ParseDSN(pg.Pooled(dsn))

@@ -13,16 +13,16 @@ import (
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // publicationState describes the publication.
 type publicationState struct {
-	found  *slot.Publication // nil if it does not exist
-	others []slot.Table      // some of its tables that are not outboxes
-	unfit  error             // it leaves out rows or columns of the outbox
+	found  *catalog.Publication // nil if it does not exist
+	others []catalog.Table      // some of its tables that are not outboxes
+	unfit  error                // it leaves out rows or columns of the outbox
 	// recreated are the tables that it lacks because they were dropped and created again.
-	recreated []slot.Table
+	recreated []catalog.Table
 }
 
 // allowsAnyContent reports whether the publication may have more than the events, and may filter them.
@@ -32,24 +32,24 @@ func (d Desired) allowsAnyContent() bool {
 
 func (o *observer) readPublication(ctx context.Context) (err error) {
 	s := &o.publication
-	s.found, err = slot.FindPublication(ctx, o.primary, o.Publication)
+	s.found, err = catalog.FindPublication(ctx, o.primary, o.Publication)
 	if err != nil {
 		return err
 	}
-	published, unfit := slot.CheckPublication(ctx, o.primary, o.Publication, o.Tables)
+	published, unfit := catalog.CheckPublication(ctx, o.primary, o.Publication, o.Tables)
 	s.unfit = unfit
 	if unfit != nil {
-		published = &slot.Published{Publication: slot.Publication{Name: o.Publication}}
+		published = &catalog.Published{Publication: catalog.Publication{Name: o.Publication}}
 		for t, table := range o.tables {
 			if table.def != nil {
-				published.Tables = append(published.Tables, slot.PublishedTable{Table: t, OID: table.def.OID})
+				published.Tables = append(published.Tables, catalog.PublishedTable{Table: t, OID: table.def.OID})
 			}
 		}
 	} else if !o.allowsAnyContent() {
-		s.unfit = slot.CheckComplete(ctx, o.primary, published, o.Tables)
+		s.unfit = catalog.CheckComplete(ctx, o.primary, published, o.Tables)
 	}
 	if s.found != nil && !o.WiderPublication {
-		s.others, err = slot.OtherTables(ctx, o.primary, published)
+		s.others, err = catalog.OtherTables(ctx, o.primary, published)
 	}
 	return err
 }
@@ -61,7 +61,7 @@ func (o *observer) findRecreated(ctx context.Context) (err error) {
 	if s.unfit == nil || s.found == nil || s.found.Update || s.found.Delete || len(s.others) > 0 || o.WiderPublication || o.slot.stored == nil {
 		return nil
 	}
-	recreated := slices.DeleteFunc(slices.Clone(o.Tables), func(t slot.Table) bool {
+	recreated := slices.DeleteFunc(slices.Clone(o.Tables), func(t catalog.Table) bool {
 		def := o.tables[t].def
 		return def == nil || !s.found.HadPredecessor(o.slot.stored.Publication, def)
 	})
@@ -72,7 +72,7 @@ func (o *observer) findRecreated(ctx context.Context) (err error) {
 func (p *planner) planPublication() (err error) {
 	step := newStep(creating, "publication", p.Publication)
 	exists := p.publication.found != nil
-	missing := slices.DeleteFunc(slices.Clone(p.Tables), func(t slot.Table) bool { return p.tables[t].def != nil })
+	missing := slices.DeleteFunc(slices.Clone(p.Tables), func(t catalog.Table) bool { return p.tables[t].def != nil })
 	added := slices.Concat(missing, p.publication.recreated)
 	switch {
 	case p.KeepPublication, exists && p.Change == nil && len(added) == 0:
@@ -80,7 +80,7 @@ func (p *planner) planPublication() (err error) {
 	case !exists && p.slot.stays() && !p.slot.stored.Known():
 		text := fmt.Sprintf("slot %q was not created by walpost, and publication %q does not exist: "+
 			"a publication created now could not decode the WAL that the slot retains", p.Slot, p.Publication)
-		err = newError(slot.ErrPublication, text, "name the slot's publication with --publication, "+
+		err = newError(catalog.ErrPublication, text, "name the slot's publication with --publication, "+
 			"or choose another name with --slot; to remove an unused slot, see docs/operator-commands.md#drain-and-drop")
 	case p.Change != nil:
 		p.planChange(&step, *p.Change)
@@ -129,9 +129,9 @@ func (d Desired) CreatePublicationSQL() string {
 }
 
 // checkExtensible refuses to add a new table to a publication that may belong to another application.
-func (p *planner) checkExtensible(missing slot.Table) error {
+func (p *planner) checkExtensible(missing catalog.Table) error {
 	text := fmt.Sprintf("publication %q already exists without table %s, which does not exist", p.Publication, missing)
-	e := newError(slot.ErrPublication, text, "choose another name with --publication")
+	e := newError(catalog.ErrPublication, text, "choose another name with --publication")
 	if len(p.publication.others) > 0 {
 		other := p.publication.others[0].String()
 		e.Fix = problem.Do("if %s, which it publishes, is the outbox: --table %s", other, shell.Quote(other)).
@@ -146,7 +146,7 @@ func (p *planner) checkExtensible(missing slot.Table) error {
 // more, because a failover is no time for tidying up.
 func (s publicationState) refusal(d Desired, used bool) error {
 	alter := "alter publication " + pg.QuoteIdent(d.Publication)
-	e := &slot.Error{Kind: slot.ErrPublication, Text: fmt.Sprintf("publication %q ", d.Publication)}
+	e := &catalog.Error{Kind: catalog.ErrPublication, Text: fmt.Sprintf("publication %q ", d.Publication)}
 	switch {
 	case s.unfit != nil || s.found == nil || used || d.Source == Messages || d.allowsAnyContent():
 		return s.unfit
@@ -157,7 +157,7 @@ func (s publicationState) refusal(d Desired, used bool) error {
 		e.Text += "publishes " + s.found.Operations() + ": only an insert is an event"
 		e.Fix = problem.SQL(alter + " set (publish = 'insert')").Warn(", or choose another name with --publication")
 	case len(s.others) > 0 && !d.Patterns: // a tenant that was renamed out of the pattern stays in the publication
-		e.Text += "publishes tables that are not configured as outboxes: " + strings.Join(slot.TableNames(s.others), ", ")
+		e.Text += "publishes tables that are not configured as outboxes: " + strings.Join(catalog.TableNames(s.others), ", ")
 		e.Fix = problem.SQL(alter + " drop table " + quoted(s.others[0])).
 			Warn(", name them with --table, or choose another name with --publication")
 	default:
@@ -169,7 +169,7 @@ func (s publicationState) refusal(d Desired, used bool) error {
 // changePublication runs the step's statement, and fails before the commit if the relay would refuse the result.
 func (a *applier) changePublication(ctx context.Context, statement string, used bool) error {
 	err := a.runSQL(ctx)
-	if e, ok := errors.AsType[*slot.Error](err); ok && e.Kind == slot.ErrDenied {
+	if e, ok := errors.AsType[*catalog.Error](err); ok && e.Kind == catalog.ErrDenied {
 		e.Fix = problem.Plain("nothing was changed; as the owner of the tables, with CREATE on the database, run: " + statement)
 	}
 	if err != nil {
@@ -182,7 +182,7 @@ func (a *applier) changePublication(ctx context.Context, statement string, used 
 
 // recordPublication stores for which outbox the slot was created.
 func (a *applier) recordPublication(ctx context.Context) error {
-	published, err := slot.CheckPublication(ctx, a.primary, a.Publication, a.Tables)
+	published, err := catalog.CheckPublication(ctx, a.primary, a.Publication, a.Tables)
 	if err != nil {
 		return err
 	}

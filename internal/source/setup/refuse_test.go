@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const outboxTable = "create table outbox_events (event_id uuid primary key, aggregate_type text, aggregate_id text, event_type text, payload jsonb)"
@@ -33,26 +33,26 @@ func TestRunRefuses(t *testing.T) {
 			want    string
 		}{
 			"no_table": {
-				kind: slot.ErrTable,
+				kind: catalog.ErrTable,
 				want: "error: table public.outbox_events does not exist\n" +
 					"hint: create it with \"walpost init --create-table\", or name the outbox table with --table; names are case sensitive",
 			},
 			"missing_column": {
-				prepare: []string{"create table outbox_events (id int)"}, kind: slot.ErrTable,
+				prepare: []string{"create table outbox_events (id int)"}, kind: catalog.ErrTable,
 				want: "error: table public.outbox_events: no column payload\nhint: map the columns",
 			},
 			"unlogged": {
-				prepare: []string{outboxTable, "alter table outbox_events set unlogged"}, kind: slot.ErrTable,
+				prepare: []string{outboxTable, "alter table outbox_events set unlogged"}, kind: catalog.ErrTable,
 				want: "error: table public.outbox_events is unlogged or temporary: its changes never reach the WAL\n" +
 					`hint: alter table "public"."outbox_events" set logged`,
 			},
 			"wide_publication": {
-				prepare: []string{outboxTable, "create publication wide_publication for table outbox_events"}, kind: slot.ErrPublication,
+				prepare: []string{outboxTable, "create publication wide_publication for table outbox_events"}, kind: catalog.ErrPublication,
 				want: "error: publication \"wide_publication\" publishes insert, update, delete, truncate: only an insert is an event\n" +
 					`hint: alter publication "wide_publication" set (publish = 'insert'), or choose another name with --publication`,
 			},
 			"all_tables": {
-				prepare: []string{outboxTable, "create publication all_tables for all tables with (publish = 'insert')"}, kind: slot.ErrPublication,
+				prepare: []string{outboxTable, "create publication all_tables for all tables with (publish = 'insert')"}, kind: catalog.ErrPublication,
 				want: "error: publication \"all_tables\" is for all tables: it publishes more than the outbox\n" +
 					"hint: choose another name with --publication: the outbox tables can be in several publications",
 			},
@@ -61,62 +61,62 @@ func TestRunRefuses(t *testing.T) {
 					outboxTable, "create table orders (id int)", "create table items (id int)",
 					"create publication other_table for table outbox_events, orders, items with (publish = 'insert')",
 				},
-				kind: slot.ErrPublication,
+				kind: catalog.ErrPublication,
 				want: "error: publication \"other_table\" publishes tables that are not configured as outboxes: public.items, public.orders\n" +
 					`hint: alter publication "other_table" drop table "public"."items", name them with --table, or choose another name with --publication`,
 			},
 			"other_publication": {
-				prepare: []string{outboxTable, "create publication other_publication with (publish = 'insert')"}, kind: slot.ErrPublication,
+				prepare: []string{outboxTable, "create publication other_publication with (publish = 'insert')"}, kind: catalog.ErrPublication,
 				want: "error: table public.outbox_events is not in publication \"other_publication\"\n" +
 					`hint: alter publication "other_publication" add table "public"."outbox_events"; rows written meanwhile are shown as a gap; grant the relay SELECT on the table first, to publish them before newer events`,
 			},
 			"publication_of_no_table": {
-				prepare: []string{"create publication publication_of_no_table with (publish = 'insert')"}, create: true, kind: slot.ErrPublication,
+				prepare: []string{"create publication publication_of_no_table with (publish = 'insert')"}, create: true, kind: catalog.ErrPublication,
 				want: "error: publication \"publication_of_no_table\" already exists without table public.outbox_events, which does not exist\n" +
 					"hint: choose another name with --publication",
 			},
 			"publication_of_another": {
-				prepare: []string{"create table moved (id int)", "create publication publication_of_another for table moved with (publish = 'insert')"}, create: true, kind: slot.ErrPublication,
+				prepare: []string{"create table moved (id int)", "create publication publication_of_another for table moved with (publish = 'insert')"}, create: true, kind: catalog.ErrPublication,
 				want: "error: publication \"publication_of_another\" already exists without table public.outbox_events, which does not exist\n" +
 					"hint: if public.moved, which it publishes, is the outbox: --table public.moved; if not, choose another name with --publication",
 			},
 			"row_filter": {
 				from:    15,
 				prepare: []string{outboxTable, "create publication row_filter for table outbox_events where (event_type <> 'x') with (publish = 'insert')"},
-				kind:    slot.ErrPublication,
+				kind:    catalog.ErrPublication,
 				want: "error: publication \"row_filter\" has a row filter on public.outbox_events: events that it hides would be lost\n" +
 					`hint: publish the whole table: begin; alter publication "row_filter" drop table "public"."outbox_events"; alter publication "row_filter" add table "public"."outbox_events"; commit`,
 			},
 			"column_list": {
 				from:    15,
 				prepare: []string{outboxTable, "create publication column_list for table outbox_events (event_id, event_type) with (publish = 'insert')"},
-				kind:    slot.ErrPublication,
+				kind:    catalog.ErrPublication,
 				want: "error: publication \"column_list\" leaves out columns of public.outbox_events: aggregate_type, aggregate_id, payload\n" +
 					`hint: publish the whole table: begin; alter publication "column_list" drop table "public"."outbox_events"; alter publication "column_list" add table "public"."outbox_events"; commit; rows written meanwhile are shown as a gap`,
 			},
 			"other_plugin": {
-				prepare: []string{outboxTable, "select pg_create_logical_replication_slot('other_plugin', 'test_decoding')"}, kind: slot.ErrUnfit,
+				prepare: []string{outboxTable, "select pg_create_logical_replication_slot('other_plugin', 'test_decoding')"}, kind: catalog.ErrUnfit,
 				want: "error: slot \"other_plugin\" uses plugin \"test_decoding\", not pgoutput: another program may own it\n" +
 					"hint: choose another name with --slot; to remove an unused slot, see docs/operator-commands.md#drain-and-drop",
 			},
 			"no_replication": {
-				prepare: []string{outboxTable}, user: "app", kind: slot.ErrDenied,
+				prepare: []string{outboxTable}, user: "app", kind: catalog.ErrDenied,
 				want: "error: connect to PostgreSQL at " + s.srv.Addr() + ": " + denied + " (SQLSTATE 42501)\n" +
 					`hint: alter role "app" replication; on a managed service grant the provider's replication role instead; ` +
 					`or have an administrator run the output of "walpost init --print"`,
 			},
 			"not_the_owner": {
-				prepare: []string{outboxTable, "grant create on database not_the_owner to relay"}, user: "relay", kind: slot.ErrDenied,
+				prepare: []string{outboxTable, "grant create on database not_the_owner to relay"}, user: "relay", kind: catalog.ErrDenied,
 				want: "error: create publication not_the_owner: ERROR: must be owner of table outbox_events (SQLSTATE 42501)\n" +
 					`hint: nothing was changed; run the output of "walpost init --print" as the owner of the tables, with the CREATE privilege on the database`,
 			},
 			"no_create": {
-				prepare: []string{outboxTable, "alter table outbox_events owner to owner"}, user: "owner", kind: slot.ErrDenied,
+				prepare: []string{outboxTable, "alter table outbox_events owner to owner"}, user: "owner", kind: catalog.ErrDenied,
 				want: "error: create publication no_create: ERROR: permission denied for database no_create (SQLSTATE 42501)\n" +
 					`hint: nothing was changed; run the output of "walpost init --print" as the owner of the tables, with the CREATE privilege on the database`,
 			},
 			"no_create_for_tables": {
-				user: "owner", create: true, kind: slot.ErrDenied,
+				user: "owner", create: true, kind: catalog.ErrDenied,
 				want: "error: create table public.outbox_events: ERROR: permission denied for database no_create_for_tables (SQLSTATE 42501)\n" +
 					`hint: nothing was changed; run the output of "walpost init --print" as the owner of the tables, with the CREATE privilege on the database`,
 			},

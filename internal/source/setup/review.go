@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/poll"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // risks are the properties of an installation that work, but are probably not intended.
@@ -23,7 +23,7 @@ type risks struct {
 }
 
 // Review returns the warnings about a finished installation, and adds notes to the report's tables.
-func Review(ctx context.Context, conn *pgx.Conn, d Desired, report *Report) ([]*slot.Error, error) {
+func Review(ctx context.Context, conn *pgx.Conn, d Desired, report *Report) ([]*catalog.Error, error) {
 	for i, t := range d.Tables { // they are the first items
 		if err := noteDefaultPrivileges(ctx, conn, d, t, &report.Items[i]); err != nil {
 			return nil, failed("check the default privileges on "+t.String(), err)
@@ -65,9 +65,9 @@ func (r *risks) read(ctx context.Context, conn *pgx.Conn, d Desired) (err error)
 	return r.readPartitions(ctx, conn, d.Tables)
 }
 
-func (r *risks) warnings() (list []*slot.Error) {
+func (r *risks) warnings() (list []*catalog.Error) {
 	for _, table := range r.withoutTrigger {
-		list = append(list, newError(slot.ErrTable, "--checks trigger has no effect on the existing table "+table,
+		list = append(list, newError(catalog.ErrTable, "--checks trigger has no effect on the existing table "+table,
 			"see docs/reference/outbox-checks.md#converting-a-table"))
 	}
 	if len(r.openRoles) > 0 {
@@ -97,7 +97,7 @@ select array(
 
 // MarkIndexWarnings returns a warning if a table with a mark column lacks the index on its unmarked rows. walpost does
 // not create that index, because marks are for tables that it may not alter. It fails as CheckMarked does.
-func MarkIndexWarnings(ctx context.Context, conn *pgx.Conn, t slot.Table, markColumn string) ([]*slot.Error, error) {
+func MarkIndexWarnings(ctx context.Context, conn *pgx.Conn, t catalog.Table, markColumn string) ([]*catalog.Error, error) {
 	columns, err := polledColumns(ctx, conn, t, markColumn)
 	if err != nil || markColumn == "" {
 		return nil, err
@@ -107,10 +107,10 @@ func MarkIndexWarnings(ctx context.Context, conn *pgx.Conn, t slot.Table, markCo
 	if err != nil || len(unindexed) == 0 {
 		return nil, failed("check the indexes of "+t.String(), err)
 	}
-	return []*slot.Error{markIndexWarning(t, columns, markColumn, unindexed)}, nil
+	return []*catalog.Error{markIndexWarning(t, columns, markColumn, unindexed)}, nil
 }
 
-func markIndexWarning(t slot.Table, columns poll.Outbox, markColumn string, unindexed []string) *slot.Error {
+func markIndexWarning(t catalog.Table, columns poll.Outbox, markColumn string, unindexed []string) *catalog.Error {
 	definition := fmt.Sprintf(" (%s) where %s is null", pg.QuoteIfNeeded(columns.Number), pg.QuoteIfNeeded(markColumn))
 	hint := "create index concurrently on " + unindexed[0] + definition
 	if len(unindexed) > 1 {
@@ -120,5 +120,5 @@ func markIndexWarning(t slot.Table, columns poll.Outbox, markColumn string, unin
 		hint += "; then, for future partitions: create index on " + quoted(t) + definition
 	}
 	text := fmt.Sprintf("table %s has no index of its unmarked rows by %s, so every poll may read the whole table", t, columns.Number)
-	return newError(slot.ErrTable, text, hint)
+	return newError(catalog.ErrTable, text, hint)
 }

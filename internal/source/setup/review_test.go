@@ -12,11 +12,11 @@ import (
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // review returns the note of the first table, and the warnings with their hints.
-func review(t *testing.T, conn *pgx.Conn, opt Desired, state Outcome) (note string, warnings []*slot.Error) {
+func review(t *testing.T, conn *pgx.Conn, opt Desired, state Outcome) (note string, warnings []*catalog.Error) {
 	t.Helper()
 	result := &Report{}
 	for _, table := range opt.Tables {
@@ -62,7 +62,7 @@ func TestRowMovement(t *testing.T) {
 				testkit.ExecOn(t, conn, table+c.by)
 				opt := Desired{Source: c.source}
 				for name := range strings.FieldsSeq(c.tables) {
-					opt.Tables = append(opt.Tables, slot.Table{Schema: "public", Name: name})
+					opt.Tables = append(opt.Tables, catalog.Table{Schema: "public", Name: name})
 				}
 				_, got := review(t, conn, opt, Unchanged)
 				if len(got) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(got), c.want) {
@@ -86,7 +86,7 @@ func TestDefaultPrivileges(t *testing.T) {
 		defer func() { _ = conn.Close(t.Context()) }()
 
 		for _, name := range []string{"created", "polled", "printed"} {
-			opt := Desired{Slot: name, Publication: name, Tables: []slot.Table{{Schema: "public", Name: name}}, CreateTables: true, OlderRows: SnapshotFirst}
+			opt := Desired{Slot: name, Publication: name, Tables: []catalog.Table{{Schema: "public", Name: name}}, CreateTables: true, OlderRows: SnapshotFirst}
 			switch name {
 			case "created":
 				_, err = Install(t.Context(), cfg, opt)
@@ -110,7 +110,7 @@ func TestDefaultPrivileges(t *testing.T) {
 
 		s.exec(t, "postgres", `create table own (id int) partition by hash (id);
 			create table own_0 partition of own for values with (modulus 1, remainder 0); grant select on walpost.checkpoint to anon`)
-		opt := Desired{Tables: []slot.Table{{Schema: "public", Name: "own"}}, Source: Window} // no warnings about partitions
+		opt := Desired{Tables: []catalog.Table{{Schema: "public", Name: "own"}}, Source: Window} // no warnings about partitions
 		note, warnings := review(t, conn, opt, Unchanged)
 		const want = "public.own, public.own_0 and the tables of schema walpost are granted to PUBLIC, anon, authenticated"
 		if note != `default privileges give access to "Shop"` || len(warnings) != 1 || !strings.Contains(warnings[0].Text, want) {

@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // setup is a server with a database for each test.
@@ -82,11 +83,11 @@ func (s setup) contents(t *testing.T, database string) string {
 	return *contents
 }
 
-var outboxEvents = []slot.Table{{Schema: "public", Name: "outbox_events"}}
+var outboxEvents = []catalog.Table{{Schema: "public", Name: "outbox_events"}}
 
 // needsPayload stands for the mapping of columns.
-func needsPayload(def *slot.Definition) error {
-	if slices.ContainsFunc(def.Columns, func(c slot.Column) bool { return c.Name == "payload" }) {
+func needsPayload(def *catalog.Definition) error {
+	if slices.ContainsFunc(def.Columns, func(c catalog.Column) bool { return c.Name == "payload" }) {
 		return nil
 	}
 	return &pg.Error{Text: "table " + def.String() + ": no column payload", HintText: "map the columns"}
@@ -198,7 +199,7 @@ func TestSQLFits(t *testing.T) {
 	onServers(t, nil, func(t *testing.T, s setup) {
 		s.database(t, "app")
 		opt := options("orders")
-		opt.Tables = []slot.Table{{Schema: "public", Name: "outbox_events"}, {Schema: "public", Name: "Out Box"}}
+		opt.Tables = []catalog.Table{{Schema: "public", Name: "outbox_events"}, {Schema: "public", Name: "Out Box"}}
 		opt.Failover = s.srv.Major() >= 17
 		sql, _, err := Script(opt)
 		must.OK(t, err)
@@ -329,8 +330,8 @@ func twoLines(err error) string {
 func TestCreatedTableMatchesTheConfiguration(t *testing.T) {
 	t.Parallel()
 	opt := Desired{
-		Slot: "orders", Publication: "orders", Tables: []slot.Table{{Schema: "public", Name: "events"}}, CreateTables: true,
-		CheckTable: func(def *slot.Definition) error {
+		Slot: "orders", Publication: "orders", Tables: []catalog.Table{{Schema: "public", Name: "events"}}, CreateTables: true,
+		CheckTable: func(def *catalog.Definition) error {
 			for _, c := range def.Columns {
 				if c.Name == "uid" {
 					return nil

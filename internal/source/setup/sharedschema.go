@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // lockedOutSQL returns a row if walpost's tables exist in a schema that this role may not use. The row has the
@@ -31,7 +31,7 @@ type lockout struct {
 }
 
 func (o *observer) readLockout(ctx context.Context) error {
-	schemas, names := slot.SplitTables(o.Tables)
+	schemas, names := catalog.SplitTables(o.Tables)
 	var l lockout
 	err := o.primary.QueryRow(ctx, lockedOutSQL, schemas, names).Scan(&l.owner, &l.role, &l.needsMembership)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -51,7 +51,7 @@ func (l lockout) refusal(d Desired) error {
 			role, owner, fix, role, owner)
 	}
 	const text = "role %s may not use schema walpost, which all relays of this database share; its tables belong to role %s"
-	return &slot.Error{Kind: slot.ErrDenied, Text: fmt.Sprintf(text, role, owner), Fix: fix}
+	return &catalog.Error{Kind: catalog.ErrDenied, Text: fmt.Sprintf(text, role, owner), Fix: fix}
 }
 
 // initOnBehalf returns the init command with which another role sets up what role has asked for.

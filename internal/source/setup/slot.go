@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // slotState describes the replication slot.
@@ -44,7 +45,7 @@ func (o *observer) readSlot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	publication, err := slot.FindPublication(ctx, o.primary, o.Publication)
+	publication, err := catalog.FindPublication(ctx, o.primary, o.Publication)
 	if err != nil {
 		return err
 	}
@@ -73,7 +74,7 @@ func (o *observer) checkSlotUsable(ctx context.Context) (err error) {
 	if err != nil || o.slot.stored == nil {
 		return err
 	}
-	return slot.CheckOwner(ctx, o.primary, o.Slot, o.slot.stored.Publication, o.Publication, o.Tables)
+	return catalog.CheckOwner(ctx, o.primary, o.Slot, o.slot.stored.Publication, o.Publication, o.Tables)
 }
 
 func (p *planner) checkSlot() error {
@@ -153,7 +154,7 @@ func (a *applier) beginSlot(ctx context.Context, s slotState, hasGap bool) error
 		return err
 	}
 	a.report.StartLSN = start.String()
-	if err := (slot.FirstStart{Publication: a.Publication, Slot: a.Slot}).End(ctx, a.primary); err != nil {
+	if err := (catalog.FirstStart{Publication: a.Publication, Slot: a.Slot}).End(ctx, a.primary); err != nil {
 		return err
 	}
 	if s.replace {

@@ -5,14 +5,14 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // lockTimeoutSQL limits how long a running relay or consumer waits behind an upgrade of its tables.
 const lockTimeoutSQL = "set local lock_timeout = '5s'"
 
-func quoted(t slot.Table) string   { return pg.QuoteQualified(t.Schema, t.Name) }
-func regclass(t slot.Table) string { return pg.QuoteLiteral(quoted(t)) + "::regclass" }
+func quoted(t catalog.Table) string   { return pg.QuoteQualified(t.Schema, t.Name) }
+func regclass(t catalog.Table) string { return pg.QuoteLiteral(quoted(t)) + "::regclass" }
 
 func findTableSQL(name string) string {
 	return "select where to_regclass(" + pg.QuoteLiteral(name) + ") is not null"

@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/outbox"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Payloads are the types that the payload column can have.
@@ -16,7 +16,7 @@ var Payloads = [...]string{"jsonb", "json", "text", "bytea"}
 
 // tableState describes an outbox table.
 type tableState struct {
-	def   *slot.Definition // nil if the table does not exist
+	def   *catalog.Definition // nil if the table does not exist
 	unfit error
 }
 
@@ -26,14 +26,14 @@ select exists (select from pg_namespace where nspname = 'walpost'),
                 where n.nspname = 'walpost' and p.proname = 'append_only' and p.pronargs = 0)`
 
 func (o *observer) readTables(ctx context.Context) error {
-	defs, err := slot.FindTables(ctx, o.primary, o.Tables)
+	defs, err := catalog.FindTables(ctx, o.primary, o.Tables)
 	if err != nil {
 		return err
 	}
-	if err := slot.CheckExtensions(ctx, o.primary, o.Tables); err != nil {
+	if err := catalog.CheckExtensions(ctx, o.primary, o.Tables); err != nil {
 		return err
 	}
-	o.tables = make(map[slot.Table]tableState)
+	o.tables = make(map[catalog.Table]tableState)
 	for _, t := range o.Tables {
 		o.tables[t] = tableState{def: defs[t], unfit: o.checkTable(ctx, t, defs[t])}
 	}
@@ -41,9 +41,9 @@ func (o *observer) readTables(ctx context.Context) error {
 	return failed("check for the append-only trigger", err)
 }
 
-func (o *observer) checkTable(ctx context.Context, t slot.Table, def *slot.Definition) error {
+func (o *observer) checkTable(ctx context.Context, t catalog.Table, def *catalog.Definition) error {
 	if def == nil {
-		return slot.Moved(ctx, o.primary, t)
+		return catalog.Moved(ctx, o.primary, t)
 	}
 	err := def.Check(o.CheckTable)
 	if err == nil && o.CheckIDs != nil {
@@ -52,7 +52,7 @@ func (o *observer) checkTable(ctx context.Context, t slot.Table, def *slot.Defin
 	if err != nil || def.Partitioned {
 		return err
 	}
-	return slot.CheckChildren(ctx, o.primary, t, def.OID, o.Tables)
+	return catalog.CheckChildren(ctx, o.primary, t, def.OID, o.Tables)
 }
 
 func (p *planner) planTables() (err error) {
@@ -70,7 +70,7 @@ func (p *planner) planTables() (err error) {
 			}
 		case missing && !p.script:
 			fix := problem.Do("create it with %q, or name the outbox table with --table; names are case sensitive", walpost.InitCreateTable)
-			return &slot.Error{Kind: slot.ErrTable, Text: "table " + t.String() + " does not exist", Fix: fix}
+			return &catalog.Error{Kind: catalog.ErrTable, Text: "table " + t.String() + " does not exist", Fix: fix}
 		}
 		if p.Source == Window {
 			p.planTxColumn(t, &step)
@@ -82,14 +82,14 @@ func (p *planner) planTables() (err error) {
 
 // createTableSQL returns the library's statements for an outbox table, and closes the table to anonymous roles. It
 // refuses a table that the relay would then refuse.
-func (p *planner) createTableSQL(t slot.Table) ([]string, error) {
-	if unfit, ok := errors.AsType[*slot.Error](defaultDefinition(t, p.payload()).Check(p.CheckTable)); ok {
+func (p *planner) createTableSQL(t catalog.Table) ([]string, error) {
+	if unfit, ok := errors.AsType[*catalog.Error](defaultDefinition(t, p.payload()).Check(p.CheckTable)); ok {
 		unfit.Fix = problem.Do("--create-table creates walpost's default columns: " +
 			"remove the table's columns and headers from the configuration, or create the table yourself")
 		return nil, unfit
 	}
 	if p.Source == Marks {
-		return nil, newError(slot.ErrTable, "a table created by --create-table needs no mark column", "omit --mark-column")
+		return nil, newError(catalog.ErrTable, "a table created by --create-table needs no mark column", "omit --mark-column")
 	}
 	guard, err := p.needGuard()
 	if err != nil {
@@ -123,9 +123,9 @@ func (p *planner) needGuard() ([]string, error) {
 }
 
 // defaultDefinition returns a new outbox table as the catalog will show it.
-func defaultDefinition(t slot.Table, payload string) *slot.Definition {
+func defaultDefinition(t catalog.Table, payload string) *catalog.Definition {
 	types := map[string]uint32{"jsonb": 3802, "json": 114, "text": 25, "bytea": 17}
-	def := &slot.Definition{Table: t, Persistent: true}
+	def := &catalog.Definition{Table: t, Persistent: true}
 	for _, c := range []struct {
 		name string
 		oid  uint32 // pg_type.oid
@@ -134,7 +134,7 @@ func defaultDefinition(t slot.Table, payload string) *slot.Definition {
 		{"event_type", 25}, {"schema_version", 23}, {"payload", types[payload]}, {"occurred_at", 1184},
 		{"created_at", 1184}, {"tenant_id", 25}, {"traceparent", 25}, {"tracestate", 25}, {"headers", 3802},
 	} {
-		def.Columns = append(def.Columns, slot.Column{Name: c.name, TypeOID: c.oid})
+		def.Columns = append(def.Columns, catalog.Column{Name: c.name, TypeOID: c.oid})
 	}
 	return def
 }

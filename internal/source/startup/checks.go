@@ -12,14 +12,14 @@ import (
 	"github.com/walpost/walpost/internal/relay/snapshot"
 	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Checks are the steps before the sessions of one relay. Each remembers whether it is done.
 type Checks struct {
 	Config      *config.Config
 	Outbox      *tables.Outbox
-	Selector    slot.Selector // nil: the configuration names all tables
+	Selector    catalog.Selector // nil: the configuration names all tables
 	Hosts       *pg.Hosts
 	Spare       *pg.Spare
 	Servers     *topology.Follower

@@ -9,7 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/source/readers"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // peersTimeout bounds the search for peers. It is also how long a killed peer is assumed to have published after its last save.
@@ -23,7 +23,7 @@ func (c *Checks) Peers(ctx context.Context, cluster string, first bool) ([]*chec
 	ctx, cancel := context.WithTimeout(ctx, peersTimeout)
 	defer cancel()
 	list, err := c.findPeers(ctx, cluster, first)
-	if err != nil && !errors.Is(err, slot.ErrUnfit) {
+	if err != nil && !errors.Is(err, catalog.ErrUnfit) {
 		c.Log.Warn("cannot check for other slots or cursors of these tables; events that they have published may be duplicated", zap.Error(err))
 		return list, nil
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/source/readers"
 	"github.com/walpost/walpost/internal/source/setup"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Locate chooses the server, waits for Debezium to leave the slot, and upgrades the relay's tables while checkPredecessors runs.
@@ -56,7 +56,7 @@ func (c *Checks) checkPredecessors(ctx context.Context) error {
 		}
 		return setup.CheckPredecessors(ctx, conn, c.Config.Postgres.Slot, topic, c.Outbox.Adopted())
 	})
-	if errors.Is(err, slot.ErrUnfit) {
+	if errors.Is(err, catalog.ErrUnfit) {
 		return err
 	}
 	if err != nil {

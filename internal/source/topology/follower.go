@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Options configure a Follower. All fields are required.
@@ -131,7 +132,7 @@ func (f *Follower) diverged(ctx context.Context) error {
 // for a slot that is in use does not count as one.
 func (f *Follower) Failed(at *pgx.ConnConfig, err error) {
 	f.foundStale(err)
-	if err != nil && !errors.Is(err, slot.ErrInUse) {
+	if err != nil && !errors.Is(err, catalog.ErrInUse) {
 		f.Hosts.Ended(at)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -29,7 +29,7 @@ type senderWatch struct {
 }
 
 // withCondition returns the counts of the tables that have a snapshot_condition, and so had another sender.
-func withCondition(cfg *config.Config, tables []slot.Table, counts map[string]int64) map[string]int64 {
+func withCondition(cfg *config.Config, tables []catalog.Table, counts map[string]int64) map[string]int64 {
 	selected := make(map[string]int64)
 	for _, t := range tables {
 		if condition, _ := cfg.SnapshotCondition(t.Schema, t.Name); condition != nil {

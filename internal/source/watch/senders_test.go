@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestOnlyLastingUpdatesSuggestASender(t *testing.T) {
@@ -45,7 +45,7 @@ func TestOnlyTablesWithAConditionAreWatched(t *testing.T) {
 	cfg.Postgres.Tables = []config.Table{
 		{Schema: "public", Name: "a"}, {Schema: "public", Name: "b", SnapshotCondition: "not sent"}, {Schema: "public", Name: "c", SnapshotCondition: "not sent"},
 	}
-	tables := []slot.Table{{Schema: "public", Name: "a"}, {Schema: "public", Name: "b"}, {Schema: "public", Name: "c"}}
+	tables := []catalog.Table{{Schema: "public", Name: "a"}, {Schema: "public", Name: "b"}, {Schema: "public", Name: "c"}}
 	got := withCondition(&cfg, tables, map[string]int64{"public.a": 1, "public.b": 2})
 	if want := map[string]int64{"public.b": 2, "public.c": 0}; !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

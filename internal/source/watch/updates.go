@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 
 // Updates returns the job that reads the tables' statistics in the active relay, and warns once for each table with
 // updates: the stream publishes only inserts. It also reports signs of another sender. It borrows the monitor's connection.
-func Updates(cfg *config.Config, tables func() []slot.Table, monitor *slot.Monitor, log *zap.Logger) job.Job {
+func Updates(cfg *config.Config, tables func() []catalog.Table, monitor *slot.Monitor, log *zap.Logger) job.Job {
 	reported := make(map[string]int64)
 	var senders senderWatch
 	check := func(ctx context.Context, conn *pgx.Conn) error {

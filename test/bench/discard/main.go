@@ -33,13 +33,14 @@ import (
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 type options struct {
 	conn        *pgx.ConnConfig
 	slot        string
 	publication string
-	table       slot.Table
+	table       catalog.Table
 	events      uint64
 	result      string
 	profile     string
@@ -69,7 +70,7 @@ func run(args []string) error {
 		return err
 	}
 	var err error
-	if opt.table, err = slot.ParseTable(table); err != nil {
+	if opt.table, err = catalog.ParseTable(table); err != nil {
 		return err
 	}
 	if opt.conn, err = pg.ParseDSN(dsn); err != nil {
@@ -113,15 +114,15 @@ func relayed(ctx context.Context, opt options, count *counter) error {
 		return err
 	}
 	name := "walpost/" + opt.slot + "/discard"
-	tables := []slot.Table{opt.table}
+	tables := []catalog.Table{opt.table}
 	r, err := relay.New(relay.Options{
 		SlotName: opt.slot,
 		Instance: "discard",
 		Source: relay.Source{
-			Open: func(ctx context.Context, begin slot.Begin, expected *slot.Published, _ streaming.Consumer) (relay.Stream, error) {
+			Open: func(ctx context.Context, begin slot.Begin, expected *catalog.Published, _ streaming.Consumer) (relay.Stream, error) {
 				s, err := slot.Open(ctx, slot.StreamOptions{
 					Config: opt.conn, Slot: opt.slot, Publication: opt.publication, Application: name,
-					Begin: begin, Tables: tables, Expected: expected, Fits: func(def *slot.Definition) error { return rows.CheckDefinition(def, rows.Fits(mapper, router), "") }, Log: log,
+					Begin: begin, Tables: tables, Expected: expected, Fits: func(def *catalog.Definition) error { return rows.CheckDefinition(def, rows.Fits(mapper, router), "") }, Log: log,
 				})
 				if err != nil {
 					return nil, err // not a typed nil in the interface

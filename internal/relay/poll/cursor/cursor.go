@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // ErrAnotherServer ends a session whose transaction ids may mean nothing to the server that has answered.
@@ -79,8 +80,8 @@ func (c *Cursor) Claim(ctx context.Context, initial bool) error {
 
 // InUseError returns the error for a lease that another instance has. The owner is empty if it is unknown.
 func (c *Cursor) InUseError(owner string) error {
-	return &slot.Error{
-		Kind: slot.ErrInUse, Text: fmt.Sprintf("instance %s has the lease of cursor %q", cmp.Or(owner, "(unknown)"), c.Name),
+	return &catalog.Error{
+		Kind: catalog.ErrInUse, Text: fmt.Sprintf("instance %s has the lease of cursor %q", cmp.Or(owner, "(unknown)"), c.Name),
 		HintText: "another instance is relaying; this one takes over when it stops, or within " + c.Lease.String() + " if it crashes",
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/poll/cursor"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -86,7 +86,7 @@ func pendingRows(t *scan.Table) scan.Pending {
 func digestSQL(t *scan.Table, id string) string {
 	idTypes := []uint32{pgtype.UUIDOID, pgtype.TextOID, pgtype.VarcharOID, pgtype.BPCharOID}
 	var hashes []string
-	if slices.ContainsFunc(t.Columns, func(c slot.Column) bool { return c.Name == id && slices.Contains(idTypes, c.TypeOID) }) {
+	if slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return c.Name == id && slices.Contains(idTypes, c.TypeOID) }) {
 		hashes = append(hashes, `pg_catalog.hashtextextended(w.{id}::pg_catalog.text collate pg_catalog."C", w.{number}::bigint)`)
 	}
 	if t.Written != "" {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 var bigEndian = binary.BigEndian
@@ -24,7 +24,7 @@ func newLayout(t *Table, columns []pgconn.FieldDescription) layout {
 	l := layout{width: max(len(columns), leadingColumns)}
 	for i := leadingColumns; i < len(columns); i++ {
 		name := columns[i].Name
-		generated := slices.ContainsFunc(t.Generated, func(c slot.Column) bool { return c.Name == name })
+		generated := slices.ContainsFunc(t.Generated, func(c catalog.Column) bool { return c.Name == name })
 		if !generated && name != "walpost_digest" {
 			l.published = append(l.published, i)
 			l.names = append(l.names, name)
@@ -39,7 +39,7 @@ func newLayout(t *Table, columns []pgconn.FieldDescription) layout {
 func appendText0(b []byte, text string) []byte { return append(append(b, text...), 0) }
 
 // appendRelation describes the columns that are listed in keep.
-func appendRelation(b []byte, oid uint32, table slot.Table, columns []pgconn.FieldDescription, keep []int) []byte {
+func appendRelation(b []byte, oid uint32, table catalog.Table, columns []pgconn.FieldDescription, keep []int) []byte {
 	b = bigEndian.AppendUint32(append(b, 'R'), oid)
 	b = appendText0(appendText0(b, table.Schema), table.Name)
 	b = bigEndian.AppendUint16(append(b, 'd'), uint16(len(keep)))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/tablescan"
 )
 
 const (
@@ -52,7 +53,7 @@ func (s *Scanner) ReadLong(ctx context.Context, conn *pgx.Conn, row *Row, maxByt
 		switch {
 		case slot.Unprintable(err):
 			head = append(head, 'u')
-			m.Unprinted += slot.UnprintedSize
+			m.Unprinted += tablescan.UnprintedSize
 		case err != nil:
 			disconnect()
 			return describe(err)

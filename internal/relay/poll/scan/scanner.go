@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/poll/cursor"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // noTimeoutsSQL lets a transaction take as long as the table and Kafka need, whatever the role's timeouts are.
@@ -72,8 +73,8 @@ func NewScanner(ctx context.Context, conn *pgx.Conn, t *Table, c *cursor.Cursor,
 }
 
 // Pin describes the table. Later queries fail if its form differs from this description.
-func (s *Scanner) Pin(ctx context.Context) (slot.PublishedTable, error) {
-	t, err := slot.PolledTable(ctx, s.conn, s.table.Definition, s.table.Tracking.TxColumn)
+func (s *Scanner) Pin(ctx context.Context) (catalog.PublishedTable, error) {
+	t, err := catalog.PolledTable(ctx, s.conn, s.table.Definition, s.table.Tracking.TxColumn)
 	s.wantForm = fmt.Sprintf("%d %s %s %d", t.OID, t.Named, t.Schemas.Written, t.Tx)
 	return t, err
 }
@@ -129,8 +130,8 @@ func (s *Scanner) Query(q Query) error {
 		s.SetTimeout(time.Since(sent))
 	}
 	if s.unprintable && len(s.Rows) == 0 { // continuing would skip the row
-		return &slot.Error{
-			Kind:     slot.ErrTable,
+		return &catalog.Error{
+			Kind:     catalog.ErrTable,
 			Text:     fmt.Sprintf("PostgreSQL cannot read the next row of %s, even without its values: a generated column may be too large", s.table.Table),
 			HintText: "select all columns of the newest rows, which shows the server's error; then shorten the row, or drop the generated column",
 		}
@@ -219,7 +220,7 @@ func WithoutTimeouts(ctx context.Context, conn *pgx.Conn, f func() error) error 
 
 // describe explains an error of the server or the connection, and leaves ours unchanged.
 func describe(err error) error {
-	if _, ours := errors.AsType[*slot.Error](err); ours || err == nil {
+	if _, ours := errors.AsType[*catalog.Error](err); ours || err == nil {
 		return err
 	}
 	return pg.Describe(err)

@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/poll/cursor"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -19,7 +19,7 @@ func TestSlowSearch(t *testing.T) {
 	t.Parallel()
 	conn := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t))
 	testkit.ExecOn(t, conn, "create table events as select n as seq from generate_series(1, 5) n")
-	def, err := slot.FindTable(t.Context(), conn, slot.Table{Schema: "public", Name: "events"})
+	def, err := catalog.FindTable(t.Context(), conn, catalog.Table{Schema: "public", Name: "events"})
 	must.OK(t, err)
 	c := &cursor.Cursor{Lease: 10 * time.Second}
 	must.OK(t, conn.QueryRow(t.Context(), "select "+pg.ServerSQL).Scan(&c.Server))
@@ -40,7 +40,7 @@ func TestSlowSearch(t *testing.T) {
 
 func TestNamesAreNotExpanded(t *testing.T) {
 	t.Parallel()
-	table := Table{Definition: &slot.Definition{Table: slot.Table{Schema: "{", Name: "{number}"}}, Number: `%s"{limit}`}
+	table := Table{Definition: &catalog.Definition{Table: catalog.Table{Schema: "{", Name: "{number}"}}, Number: `%s"{limit}`}
 	got := table.SQL("select {number} from {table} limit {limit}", Args{"limit": 1}, Args{"limit": 2})
 	if want := `select "%s""{limit}" from "{"."{number}" limit 1`; got != want {
 		t.Errorf("got %s, want %s", got, want)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Sequence numbers a table's rows. The numbers show the order only while it has no cache and does not go back.
@@ -32,15 +32,15 @@ select q.seqrelid::bigint, (select format('%I.%I', nspname, relname) from pg_cla
  order by a.attnum limit 1`
 
 // FindSequence returns the sequence of a column. If column is empty, a sequence with a cache is an error.
-func FindSequence(ctx context.Context, conn *pgx.Conn, def *slot.Definition, column string) (Sequence, error) {
+func FindSequence(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, column string) (Sequence, error) {
 	q := Sequence{highest: math.MaxInt64}
 	switch err := conn.QueryRow(ctx, sequenceSQL, int64(def.OID), column).Scan(&q.oid, &q.name, &q.readable); {
 	case errors.Is(err, pgx.ErrNoRows):
 	case err != nil:
 		return q, pg.Describe(err)
 	case column == "":
-		return q, &slot.Error{
-			Kind:     slot.ErrTable,
+		return q, &catalog.Error{
+			Kind:     catalog.ErrTable,
 			Text:     fmt.Sprintf("table %s cannot be polled: its sequence %s has a cache, so its values do not reflect the order of events", def.Table, q.name),
 			HintText: "alter sequence " + q.name + " cache 1; events that were written with the cache are published by their numbers, and can be out of order",
 		}
@@ -119,8 +119,8 @@ func (t *Table) CheckOrder(ctx context.Context, conn *pgx.Conn, pending Pending)
 	if found, err := query(overtakingSQL, &overtaking); err != nil || !found {
 		return err
 	}
-	return &slot.Error{
-		Kind: slot.ErrTable,
+	return &catalog.Error{
+		Kind: catalog.ErrTable,
 		Text: fmt.Sprintf("sequence %s went back: the row of %s with the number %d is newer than that with %d, and would be published before it",
 			q.name, t.Table, overtaking, q.highest),
 		Fix: problem.Do("give the new rows higher numbers: %s; disable the trigger walpost_append_only for that time, if the table has it",
@@ -147,14 +147,14 @@ func (s *Scanner) WatchOrder(ctx context.Context, pending Pending) (err error) {
 func (t *Table) checkKey(key, previous int64) error {
 	switch key {
 	case math.MinInt64, math.MaxInt64:
-		return &slot.Error{
-			Kind:     slot.ErrTable,
+		return &catalog.Error{
+			Kind:     catalog.ErrTable,
 			Text:     fmt.Sprintf("a row of %s has the number %d, which its sequence cannot have generated: the relay is stalled at this row", t.Table, key),
 			HintText: "delete this row and insert it again without a number, so that the sequence assigns one",
 		}
 	case previous:
-		return &slot.Error{
-			Kind: slot.ErrTable, Text: fmt.Sprintf("two rows of %s have the sequence number %d: cannot determine their order", t.Table, key),
+		return &catalog.Error{
+			Kind: catalog.ErrTable, Text: fmt.Sprintf("two rows of %s have the sequence number %d: cannot determine their order", t.Table, key),
 			HintText: "delete one of the two rows and insert it again without a number, so that the sequence assigns one",
 		}
 	}

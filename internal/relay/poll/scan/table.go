@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Args maps the {placeholders} of a statement to numbers, or to SQL that is already quoted.
@@ -14,7 +14,7 @@ type Args map[string]any
 
 // Table is a polled table.
 type Table struct {
-	*slot.Definition
+	*catalog.Definition
 	Number   string // the column that the sequence fills
 	Unique   bool   // Number has a unique index
 	Written  string // the column with the time of the insert, if any

@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/poll/cursor"
 	"github.com/walpost/walpost/internal/relay/poll/position"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
-	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 const (
@@ -97,8 +97,8 @@ func (r *Reader) scanStart(w *window) int64 {
 func (r *Reader) checkNumber(start position.Map, number int64) error {
 	switch {
 	case !start.Covers(number):
-		return &slot.Error{
-			Kind: slot.ErrTable,
+		return &catalog.Error{
+			Kind: catalog.ErrTable,
 			Text: fmt.Sprintf("new rows of %s have the numbers %d and %d, too far apart to both come from its sequence: "+
 				"the relay is stalled at these rows", r.table.Table, start.Key, number),
 			HintText: "delete the row whose number is far from the sequence's last_value and insert it again without a number, so that the sequence assigns one",
@@ -127,10 +127,10 @@ func (r *Reader) checkTransactions() error {
 
 // AheadError returns the error for rows with the higher transaction ids of another server. They would look new in
 // every snapshot, until one day they looked published.
-func AheadError(table slot.Table) error {
+func AheadError(table catalog.Table) error {
 	change := "alter table " + pg.QuoteQualified(table.Schema, table.Name) + " alter tx type xid8 using " // no trigger refuses that
-	return &slot.Error{
-		Kind: slot.ErrTable,
+	return &catalog.Error{
+		Kind: catalog.ErrTable,
 		Text: "table " + table.String() + " has rows with transaction ids that this server has not reached, as after a dump: cannot determine whether they were published",
 		Fix: problem.Do("to publish them: %sleast(tx, pg_current_xact_id())", change).
 			Else(`if they are already published, see "Rows without a valid transaction id" in docs/polling.md`),

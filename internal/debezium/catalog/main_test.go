@@ -1,9 +1,0 @@
-package catalog_test
-
-import (
-	"testing"
-
-	"github.com/walpost/walpost/internal/testkit"
-)
-
-func TestMain(m *testing.M) { testkit.Main(m) }

@@ -1,0 +1,9 @@
+package columninfo_test
+
+import (
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+)
+
+func TestMain(m *testing.M) { testkit.Main(m) }

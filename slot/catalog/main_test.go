@@ -1,0 +1,9 @@
+package catalog
+
+import (
+	"testing"
+
+	"github.com/walpost/walpost/internal/testkit"
+)
+
+func TestMain(m *testing.M) { testkit.Main(m) }
