@@ -267,7 +267,10 @@ var mayImport = map[string][]string{
 		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg",
 		"internal/pg/stored", "internal/pg/streaming", "internal/record/event", "internal/record/route", "internal/record/rowchange",
 		"internal/record/tables", "internal/relay/audit", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/health",
-		"internal/relay/progress", "internal/relay/quarantine", "sink", "slot", "slot/catalog", "slot/tablescan",
+		"internal/relay/outboxes", "internal/relay/progress", "internal/relay/quarantine", "sink", "slot", "slot/catalog", "slot/tablescan",
+	},
+	"internal/relay/outboxes": {
+		"checkpoint", "internal/pg/stored", "internal/record/tables", "internal/relay/backfill", "slot", "slot/catalog",
 	},
 	"internal/relay/progress": {"checkpoint", "internal/pg", "internal/relay/continuity", "internal/relay/health", "sink", "slot"},
 	"internal/relay/audit": {
@@ -362,7 +365,7 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/diagnose/status", "slot/...", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/..."}},
+		[]string{"internal/diagnose/status", "slot/...", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/outboxes", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/..."}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"internal/config", // only for the type of connection settings

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/outboxes"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -41,7 +42,7 @@ func (p *publication) noteAttached(now *catalog.Published, last catalog.Looked, 
 func partitionGap(t catalog.PublishedTable, partition catalog.Partition, from, to pglogrepl.LSN) checkpoint.Gap {
 	return checkpoint.Gap{
 		From: from, To: to, Reason: checkpoint.PublicationChanged, Only: true, OfPartition: true,
-		Tables: []string{entry(t.OID, t.Table), entry(partition.OID, partition.Table)},
+		Tables: []string{outboxes.Entry(t.OID, t.Table), outboxes.Entry(partition.OID, partition.Table)},
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/internal/relay/outboxes"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -295,7 +296,7 @@ func (t *term) noteSwaps(ctx context.Context, rows backfill.Rows) error {
 	}
 	for _, gap := range gaps {
 		gap.Lengthened = true // no new gap
-		gap.Tables = replacedIn(&catalog.ReplacedError{Tables: tables})
+		gap.Tables = outboxes.ReplacedIn(&catalog.ReplacedError{Tables: tables})
 		if err := t.opt.Store.NoteGap(call, gap); err != nil {
 			return err
 		}
@@ -366,7 +367,7 @@ func (s scheduling) StreamsFirst(g checkpoint.Gap) bool {
 		return true
 	}
 	reached := t.streamedTo()
-	if g.To > reached && followsReplaced(g, t.tables.entries(), t.publication.current(), t.nextTable.Load()) {
+	if g.To > reached && followsReplaced(g, t.tables.Entries(), t.publication.current(), t.nextTable.Load()) {
 		return true // only the stream has the events of the replaced table, which are older
 	}
 	if good := t.monitor.Latest().Good; good != nil && g.From > good.CurrentLSN {

@@ -13,7 +13,7 @@ type described struct{ *parts }
 func (d described) State() progress.State {
 	restartAt, _ := d.publication.growingTo()
 	return progress.State{
-		History: d.status.history(), Server: d.monitor.Latest().Info, Tables: d.tables.entries(), Publication: d.publication.state(),
+		History: d.status.history(), Server: d.monitor.Latest().Info, Tables: d.tables.Entries(), Publication: d.publication.state(),
 		RestartAt: restartAt, EventsWait: d.backlog.eventsWait(), HasPublished: d.status.published.Load() > 0,
 	}
 }

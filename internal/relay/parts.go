@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/audit"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/outboxes"
 	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
@@ -65,7 +66,7 @@ type parts struct {
 	confirmer    *progress.Confirmer
 	checkpointer *progress.Checkpointer
 	publication  *publication
-	tables       *outboxes
+	tables       *outboxes.Known
 	copies       *copyCheck
 	gaps         *continuity.Book
 	backfills    *backfill.Scheduler
@@ -86,7 +87,7 @@ type parts struct {
 // assemble creates the parts of a relay, and its first term.
 func assemble(opt Options) (*Relay, error) {
 	e := &env{opt: opt, log: opt.Log, now: opt.Now, takeover: make(chan error, 1), restart: make(chan error), settled: make(chan struct{}, 1)}
-	p := &parts{env: e, status: newStatus(e), tables: newOutboxes(), copies: &copyCheck{env: e}}
+	p := &parts{env: e, status: newStatus(e), tables: outboxes.NewKnown(), copies: &copyCheck{env: e}}
 	r := &Relay{parts: p, stopping: make(chan struct{}, 1), maybeAdvanced: make(chan struct{}, 1)}
 
 	var err error

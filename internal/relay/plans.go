@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/outboxes"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -24,7 +25,7 @@ import (
 // tablePlans finds out which outbox table a relation is, and keeps the plans that build its records.
 type tablePlans struct {
 	*env
-	tables      *outboxes
+	tables      *outboxes.Known
 	monitor     Monitor
 	publication *publication
 	quarantine  *quarantine.Keeper
@@ -45,7 +46,7 @@ func (p *tablePlans) beginSession(published *catalog.Published) {
 	p.ownNames = published.OwnNames()
 	for _, t := range published.Tables {
 		if table, ok := p.opt.Translator.Lookup(t.Schema, t.Name); ok {
-			p.tables.add(t.OID, table, t.Table)
+			p.tables.Add(t.OID, table, t.Table)
 		}
 	}
 }
@@ -99,17 +100,17 @@ func (p *tablePlans) find(ctx context.Context, c *decoder.Change) (route.Plan, e
 	if len(p.opt.Translator.Tables()) == 0 {
 		return nil, nil // only logical messages are events
 	}
-	if table, ok := p.tables.index[rel.OID]; ok {
+	if table, ok := p.tables.Index[rel.OID]; ok {
 		return p.compileOutbox(ctx, rel, table)
 	}
 	if table, ok := p.opt.Translator.Lookup(rel.Namespace, rel.Name); ok {
-		p.tables.add(rel.OID, table, catalog.Table{Schema: rel.Namespace, Name: rel.Name})
+		p.tables.Add(rel.OID, table, catalog.Table{Schema: rel.Namespace, Name: rel.Name})
 		return p.compileOutbox(ctx, rel, table)
 	}
 	if pg.IsDrillSchema(rel.Namespace) {
 		return nil, nil // a publication of all tables includes those of a drill
 	}
-	if former, err := catalog.ParseTable(p.tables.gone[rel.OID]); err == nil {
+	if former, err := catalog.ParseTable(p.tables.Gone[rel.OID]); err == nil {
 		if plan, err := p.adoptAs(ctx, rel, former); plan != nil || err != nil {
 			return plan, err
 		}
@@ -130,7 +131,7 @@ func (p *tablePlans) findInCatalog(ctx context.Context, c *decoder.Change) (rout
 	} else if table, ok := p.opt.Translator.Lookup(root.Schema, root.Name); ok {
 		return p.compileOutbox(ctx, rel, table)
 	}
-	formerOutbox := p.tables.gone[rel.OID]
+	formerOutbox := p.tables.Gone[rel.OID]
 	// A partition that was dropped, detached or unpublished since does not lead to its table any more.
 	maybeFormerPartition := p.ownNames && (!exists || !published)
 	if !exists || formerOutbox == "" && !maybeFormerPartition {
@@ -176,7 +177,7 @@ func (p *tablePlans) adoptAs(ctx context.Context, rel *decoder.Relation, former 
 	_, err := p.adopt(ctx, rel, former)
 	table, ok := p.opt.Translator.Lookup(former.Schema, former.Name)
 	if ok {
-		p.tables.add(rel.OID, table, former)
+		p.tables.Add(rel.OID, table, former)
 	}
 	if !ok || err != nil {
 		return nil, err
@@ -258,4 +259,19 @@ func (e *unknownRelationError) Remedy() *problem.Remedy {
 		walpost.SlotSkipTo.With(e.commit+1), walpost.Recover).
 		Then("then close the gap with %q", walpost.GiveUp).
 		Then("Limit the publication to the outbox tables to prevent a recurrence")
+}
+
+// unconfiguredError: rows of a table that was an outbox table may be events.
+type unconfiguredError struct {
+	oid       uint32
+	was, name string
+}
+
+func (e *unconfiguredError) Error() string {
+	return fmt.Sprintf("table %s (OID %d) was the outbox table %s, which is no longer configured: its rows would be skipped", e.name, e.oid, e.was)
+}
+
+func (e *unconfiguredError) Remedy() *problem.Remedy {
+	return problem.Do("configure %s again until its rows are published; then remove the table from the publication, "+
+		`or from the "tables" column of walpost.checkpoint`, e.was)
 }

@@ -14,11 +14,11 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/outboxes"
 	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
@@ -34,7 +34,7 @@ type publication struct {
 	backfills    *backfill.Scheduler
 	confirmer    *progress.Confirmer
 	checkpointer *progress.Checkpointer
-	tables       *outboxes
+	tables       *outboxes.Known
 
 	attached attachedPartitions
 
@@ -103,10 +103,10 @@ func (p *publication) changed(change slot.PublicationChange) {
 		p.set(change.Now)
 		return
 	}
-	gap := checkpoint.Gap{To: change.After, Reason: checkpoint.PublicationChanged, Detail: change.Err.Error(), Lengthened: change.Again, Tables: replacedIn(change.Err)}
+	gap := checkpoint.Gap{To: change.After, Reason: checkpoint.PublicationChanged, Detail: change.Err.Error(), Lengthened: change.Again, Tables: outboxes.ReplacedIn(change.Err)}
 	p.mu.Lock()
 	if gone := change.Now.Lacks(p.unpublished); gone != nil && !change.Again {
-		gap.Tables = append(gap.Tables, replacedIn(gone)...)
+		gap.Tables = append(gap.Tables, outboxes.ReplacedIn(gone)...)
 	}
 	p.mu.Unlock()
 	if before := change.Before; before != nil {
@@ -199,7 +199,7 @@ func (p *publication) current() *catalog.Published {
 func (p *publication) compareCatalog(now *catalog.Published, session *resume) {
 	p.epoch.Store(session.stored.Claims())
 	if c := session.stored; c != nil && c.SystemID == session.found.SystemID {
-		p.tables.recall(c.Tables, p.opt.Translator.Lookup)
+		p.tables.Recall(c.Tables, p.opt.Translator.Lookup)
 	}
 	if p.current() != nil {
 		return
@@ -208,15 +208,15 @@ func (p *publication) compareCatalog(now *catalog.Published, session *resume) {
 	check := p.checkAtStart(now, session)
 	p.noteTables(check)
 	if session.continues() {
-		p.noteAttached(now, check.last, check.end)
+		p.noteAttached(now, check.Last, check.End)
 	}
 	if !session.continues() {
 		p.compareUnsaved(now, session.found)
-	} else if !check.isolates() {
+	} else if !check.Isolates() {
 		if err := now.ChangedSince(session.stored.Publication); err != nil {
-			gap := checkpoint.Gap{From: check.last.LSN, To: check.end, PublishedBefore: check.last.OldestXID}
-			gap.Tables = append(published(now.Tables), replacedIn(err)...)
-			p.noteLeftOut(now, check.server, gap, err)
+			gap := checkpoint.Gap{From: check.Last.LSN, To: check.End, PublishedBefore: check.Last.OldestXID}
+			gap.Tables = append(published(now.Tables), outboxes.ReplacedIn(err)...)
+			p.noteLeftOut(now, check.Server, gap, err)
 		}
 	}
 	p.set(now)
@@ -244,25 +244,16 @@ func (p *publication) noteLeftOut(now *catalog.Published, server *slot.Info, gap
 // connector's configuration they publish each table that its lists select, and leave others out on purpose.
 func (p *publication) notPassedOver(stored *checkpoint.Checkpoint) func(catalog.PublishedTable) bool {
 	return func(t catalog.PublishedTable) bool {
-		return p.opt.Connector || slices.Contains(stored.Tables, entry(t.OID, t.Table)) || slices.ContainsFunc(stored.Gaps, func(g checkpoint.Gap) bool {
+		return p.opt.Connector || slices.Contains(stored.Tables, outboxes.Entry(t.OID, t.Table)) || slices.ContainsFunc(stored.Gaps, func(g checkpoint.Gap) bool {
 			return g.Reason == checkpoint.TableUnknown && slices.Contains(g.Tables, t.Table.String())
 		})
 	}
 }
 
-// replacedIn names the outbox tables whose places others may have taken for a while, as a gap
-// keeps them.
-func replacedIn(err error) (entries []string) {
-	for _, t := range catalog.Replaced(err) {
-		entries = append(entries, stored.Table{Name: t.String(), Replaced: true}.String())
-	}
-	return entries
-}
-
 // published are the tables as a checkpoint keeps them.
 func published(tables []catalog.PublishedTable) (entries []string) {
 	for _, t := range tables {
-		entries = append(entries, entry(t.OID, t.Table))
+		entries = append(entries, outboxes.Entry(t.OID, t.Table))
 	}
 	return entries
 }
@@ -289,7 +280,7 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 		gap.Detail = fmt.Sprintf("table %s was published, looked like an outbox, and is dropped: its rows are skipped", table)
 		gap.Dropped = []string{table.String()}
 	}
-	gap.Tables = []string{entry(rel.OID, table)}
+	gap.Tables = []string{outboxes.Entry(rel.OID, table)}
 	err := p.gaps.Change(ctx, func(ctx context.Context) error {
 		c, err := p.opt.Store.Load(ctx)
 		if err == nil && c != nil {

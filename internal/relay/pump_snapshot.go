@@ -45,7 +45,7 @@ func (p *pump) snapshot(
 		return s.result, err
 	}
 	if stored != nil && stored.SystemID == history.SystemID {
-		p.term.tables.recall(stored.Tables, p.opt.Translator.Lookup)
+		p.term.tables.Recall(stored.Tables, p.opt.Translator.Lookup)
 	}
 	if err := p.term.begin(waiting, origin{history: history, walEnd: history.LSN, stored: stored, tables: true, scan: scan}); err != nil {
 		return s.result, err

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/outboxes"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
@@ -33,7 +34,7 @@ func successorsIn(g checkpoint.Gap, known []string, now *catalog.Published) (tab
 		known = slices.DeleteFunc(slices.Clone(known), func(e string) bool { return !slices.Contains(g.Entries, e) })
 	}
 	for _, t := range now.Tables {
-		if _, own := stored.FindTable(g.Entries, t.OID); (own || !backfill.Limited(g)) && replacement(known, t) {
+		if _, own := stored.FindTable(g.Entries, t.OID); (own || !backfill.Limited(g)) && outboxes.IsReplacement(known, t) {
 			tables = append(tables, t)
 		}
 	}
@@ -60,7 +61,7 @@ func (t *term) tablesToPostpone(ctx context.Context, gaps []checkpoint.Gap) (p p
 			names = append(names, g.Dropped...)
 		}
 		if g.To > t.streamedTo() && coversSeveral(g, now) {
-			for _, table := range successorsIn(g, t.tables.entries(), now) {
+			for _, table := range successorsIn(g, t.tables.Entries(), now) {
 				names = append(names, table.String())
 			}
 		}

@@ -9,27 +9,6 @@ import (
 	"github.com/walpost/walpost/slot/catalog"
 )
 
-func TestIsSince(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		made        uint32
-		since, next string
-		want        bool
-	}{
-		{100, "100", "200", true},
-		{205, "100", "200", true},
-		{99, "100", "200", false},
-		{5, "4294967290", "4294967310", true},
-		{1_000_000_000, "4294967290", "4294967310", false}, // older than 2^31 transactions
-		{150, "", "200", false},
-		{150, "100", "50", false}, // a restored server
-	} {
-		if got := isSince(c.made, c.since, &slot.Info{NextXID: c.next}); got != c.want {
-			t.Errorf("%+v: got %t", c, got)
-		}
-	}
-}
-
 // TestI9SelectedTableWithEarlierRows: a start finds table b, which transaction 700 has created. Its rows are always a gap,
 // and are backfilled without an operator only if b is known to be younger than the relay's view of the catalog.
 func TestI9SelectedTableWithEarlierRows(t *testing.T) {

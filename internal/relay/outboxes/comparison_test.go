@@ -1,4 +1,4 @@
-package relay
+package outboxes
 
 import (
 	"fmt"
@@ -14,7 +14,7 @@ import (
 func TestI9GapsOfSingleTables(t *testing.T) {
 	t.Parallel()
 	table := func(oid uint32, name string, created uint32) catalog.PublishedTable {
-		p := publishedTable(oid, name)
+		p := catalog.PublishedTable{Table: catalog.Table{Schema: "public", Name: name}, OID: oid, Membership: oid + 1}
 		p.Made = created
 		p.Version = fmt.Sprint(created)
 		p.Named = name
@@ -55,12 +55,12 @@ func TestI9GapsOfSingleTables(t *testing.T) {
 		"two sign-ups":                {flowing(), flowing(table(30, "b", 600), table(40, "c", 600)), []string{"[30 public.b] all", "[40 public.c] all"}},
 		"a wider pattern":             {flowing(), flowing(table(30, "b", 100), table(40, "c", 100)), []string{"[30 public.b 40 public.c] ask"}},
 	} {
-		check := tableCheck{
-			before: c.before, now: c.now, last: catalog.Looked{OldestXID: "500"}, completeBefore: "500", server: &slot.Info{NextXID: "700"},
-			selects: func(t catalog.Table) bool { return t.Name != "excluded" }, streamed: []string{"10 public.a", "20 public.b"},
+		check := Comparison{
+			Before: c.before, Now: c.now, Last: catalog.Looked{OldestXID: "500"}, CompleteBefore: "500", Server: &slot.Info{NextXID: "700"},
+			Selects: func(t catalog.Table) bool { return t.Name != "excluded" }, Streamed: []string{"10 public.a", "20 public.b"},
 		}
 		var got []string
-		for _, gap := range check.gaps() {
+		for _, gap := range check.Gaps() {
 			rows := "ask"
 			if gap.NewTables {
 				rows = "all"
@@ -69,8 +69,29 @@ func TestI9GapsOfSingleTables(t *testing.T) {
 			}
 			got = append(got, fmt.Sprint(gap.Tables, " ", rows))
 		}
-		if !slices.Equal(got, c.want) || check.isolates() == (c.before == stalled) {
-			t.Errorf("%s: gaps %q, want %q; isolated: %t", name, got, c.want, check.isolates())
+		if !slices.Equal(got, c.want) || check.Isolates() == (c.before == stalled) {
+			t.Errorf("%s: gaps %q, want %q; isolated: %t", name, got, c.want, check.Isolates())
+		}
+	}
+}
+
+func TestIsSince(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		made        uint32
+		since, next string
+		want        bool
+	}{
+		{100, "100", "200", true},
+		{205, "100", "200", true},
+		{99, "100", "200", false},
+		{5, "4294967290", "4294967310", true},
+		{1_000_000_000, "4294967290", "4294967310", false}, // older than 2^31 transactions
+		{150, "", "200", false},
+		{150, "100", "50", false}, // a restored server
+	} {
+		if got := isSince(c.made, c.since, &slot.Info{NextXID: c.next}); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package relay
+package outboxes
 
 import (
 	"testing"
@@ -11,21 +11,21 @@ import (
 func TestOutboxes(t *testing.T) {
 	t.Parallel()
 	lookup := func(schema, name string) (int, bool) { return 0, schema == "public" && name == "out" }
-	o := newOutboxes()
-	o.add(20, 0, catalog.Table{Schema: "public", Name: "out"})
-	o.recall([]string{"10 public.out", "11 public.before", "20 public.before", "x", "12"}, lookup)
-	if _, ok := o.index[10]; !ok {
+	o := NewKnown()
+	o.Add(20, 0, catalog.Table{Schema: "public", Name: "out"})
+	o.Recall([]string{"10 public.out", "11 public.before", "20 public.before", "x", "12"}, lookup)
+	if _, ok := o.Index[10]; !ok {
 		t.Error("a table that was replaced is forgotten")
 	}
-	if o.gone[11] != "public.before" || len(o.gone) != 1 {
-		t.Errorf("not configured any more: %v", o.gone)
+	if o.Gone[11] != "public.before" || len(o.Gone) != 1 {
+		t.Errorf("not configured any more: %v", o.Gone)
 	}
 	want := []string{"20 public.out", "10 public.out", "11 public.before"}
-	if diff := cmp.Diff(want, o.entries()); diff != "" {
+	if diff := cmp.Diff(want, o.Entries()); diff != "" {
 		t.Errorf("the next checkpoint (-want +got):\n%s", diff)
 	}
-	o.add(10, 0, catalog.Table{Schema: "public", Name: "out"})
-	if diff := cmp.Diff(want, o.entries()); diff != "" {
+	o.Add(10, 0, catalog.Table{Schema: "public", Name: "out"})
+	if diff := cmp.Diff(want, o.Entries()); diff != "" {
 		t.Errorf("again (-want +got):\n%s", diff)
 	}
 }
@@ -46,7 +46,7 @@ func TestReplaced(t *testing.T) {
 		{[]string{"10 public.out", "11 public.out"}, now(11), true},
 		{nil, now(10), false},
 	} {
-		if got := replacement(test.entries, test.now.Tables[0]); got != test.want {
+		if got := IsReplacement(test.entries, test.now.Tables[0]); got != test.want {
 			t.Errorf("replacement(%v, %+v) = %v", test.entries, test.now, got)
 		}
 	}
@@ -57,13 +57,13 @@ func TestI2RenamedTableCanBeReplaced(t *testing.T) {
 	table := func(oid uint32, name string) catalog.PublishedTable {
 		return catalog.PublishedTable{OID: oid, Table: catalog.Table{Schema: "public", Name: name}}
 	}
-	o := newOutboxes()
-	o.add(1, 0, table(1, "a").Table)
-	o.add(2, 1, table(2, "b").Table)
-	o.followRenames(&catalog.Published{Tables: []catalog.PublishedTable{table(1, "a2"), table(2, "b_old"), table(3, "b")}})
+	o := NewKnown()
+	o.Add(1, 0, table(1, "a").Table)
+	o.Add(2, 1, table(2, "b").Table)
+	o.FollowRenames(&catalog.Published{Tables: []catalog.PublishedTable{table(1, "a2"), table(2, "b_old"), table(3, "b")}})
 	for _, successor := range []catalog.PublishedTable{table(4, "a2"), table(3, "b")} {
-		if !replacement(o.entries(), successor) {
-			t.Errorf("%s replaces none of %v", successor.Table, o.entries())
+		if !IsReplacement(o.Entries(), successor) {
+			t.Errorf("%s replaces none of %v", successor.Table, o.Entries())
 		}
 	}
 }

@@ -1,0 +1,7 @@
+// Package outboxes follows the relay's outbox tables through renames, drops and changes of the publication.
+//
+// Known lists the tables that are or were outbox tables. Comparison takes two checks of the catalog, and returns a gap
+// for each table whose rows the stream may lack.
+//
+// It does no I/O, and may import catalog and continuity, but not package relay.
+package outboxes
