@@ -120,8 +120,8 @@ var mayImport = map[string][]string{
 		"internal/diagnose/status", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/observe/admin",
 		"internal/observe/diagnosis", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/record/event",
 		"internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill",
-		"internal/relay/guard", "internal/relay/health", "internal/relay/quarantine", "internal/relay/snapshot", "internal/source/setup",
-		"internal/source/topology", "sink", "slot", "slot/catalog", "slot/tablescan",
+		"internal/relay/continuity", "internal/relay/guard", "internal/relay/health", "internal/relay/quarantine", "internal/relay/snapshot",
+		"internal/source/setup", "internal/source/topology", "sink", "slot", "slot/catalog", "slot/tablescan",
 	},
 	"internal/command/replaycmd": {
 		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",
@@ -270,7 +270,8 @@ var mayImport = map[string][]string{
 		"internal/relay/outboxes", "internal/relay/progress", "internal/relay/quarantine", "sink", "slot", "slot/catalog", "slot/tablescan",
 	},
 	"internal/relay/outboxes": {
-		"checkpoint", "internal/pg/stored", "internal/record/tables", "internal/relay/backfill", "slot", "slot/catalog",
+		"checkpoint", "internal/pg/stored", "internal/record/tables", "internal/relay/backfill", "internal/relay/continuity", "slot",
+		"slot/catalog",
 	},
 	"internal/relay/progress": {"checkpoint", "internal/pg", "internal/relay/continuity", "internal/relay/health", "sink", "slot"},
 	"internal/relay/audit": {
@@ -282,12 +283,12 @@ var mayImport = map[string][]string{
 		"internal/relay/health", "sink", "slot", "slot/catalog", "slot/tablescan",
 	},
 	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "slot", "slot/catalog"},
-	"internal/relay/guard":      {"checkpoint", "internal/pg", "internal/pg/stored", "slot", "slot/catalog"},
+	"internal/relay/guard":      {"checkpoint", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "slot", "slot/catalog"},
 	"internal/relay/health":     {"checkpoint", "internal/kafka/client", "internal/pg", "sink", "slot", "slot/catalog"},
 	"internal/relay/job":        {"checkpoint", "internal/pg", "internal/relay/health", "slot/catalog"},
 	"internal/relay/poll": {
-		"checkpoint", "internal/pg", "internal/relay/poll/cursor", "internal/relay/poll/marks", "internal/relay/poll/position",
-		"internal/relay/poll/scan", "internal/relay/poll/window", "slot", "slot/catalog", "slot/tablescan",
+		"checkpoint", "internal/pg", "internal/relay/continuity", "internal/relay/poll/cursor", "internal/relay/poll/marks",
+		"internal/relay/poll/position", "internal/relay/poll/scan", "internal/relay/poll/window", "slot", "slot/catalog", "slot/tablescan",
 	},
 	"internal/relay/poll/cursor": {"checkpoint", "internal/pg", "internal/relay/poll/position", "slot", "slot/catalog"},
 	"internal/relay/poll/marks": {
@@ -328,7 +329,8 @@ var mayImport = map[string][]string{
 		"internal/relay/health", "internal/relay/job", "sink", "slot/catalog",
 	},
 	"internal/source/setup": {
-		"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay/poll", "outbox", "slot", "slot/catalog",
+		"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay/continuity", "internal/relay/poll",
+		"outbox", "slot", "slot/catalog",
 	},
 	"internal/source/shares": {"checkpoint", "internal/config", "internal/observe/diagnosis", "internal/pg", "internal/relay", "internal/relay/health"},
 	"internal/source/startup": {
@@ -339,7 +341,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/source/topology": {
 		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/tables", "internal/relay",
-		"internal/relay/health", "internal/relay/job", "internal/source", "sink", "slot", "slot/catalog",
+		"internal/relay/continuity", "internal/relay/health", "internal/relay/job", "internal/source", "sink", "slot", "slot/catalog",
 	},
 	"internal/source/watch": {
 		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/tablecheck",

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/outboxes"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
@@ -26,7 +27,9 @@ func (p *publication) noteAttached(now *catalog.Published, last catalog.Looked, 
 			p.gaps.Note(gap)
 		}
 		if t.Attached.NeedsSession {
-			p.restartAfter(checkpoint.Gap{From: last.LSN, To: end, Reason: checkpoint.PublicationChanged, PublishedBefore: last.OldestXID, Only: true})
+			gap := continuity.PublicationChanged(last, end, "")
+			gap.Only = true
+			p.restartAfter(gap)
 		}
 		for _, partition := range t.Attached.Omitted {
 			gap := partitionGap(t, partition, last.LSN, end)
@@ -40,10 +43,10 @@ func (p *publication) noteAttached(now *catalog.Published, last catalog.Looked, 
 
 // partitionGap returns a gap that covers only one partition of t.
 func partitionGap(t catalog.PublishedTable, partition catalog.Partition, from, to pglogrepl.LSN) checkpoint.Gap {
-	return checkpoint.Gap{
-		From: from, To: to, Reason: checkpoint.PublicationChanged, Only: true, OfPartition: true,
-		Tables: []string{outboxes.Entry(t.OID, t.Table), outboxes.Entry(partition.OID, partition.Table)},
-	}
+	entries := []string{outboxes.Entry(t.OID, t.Table), outboxes.Entry(partition.OID, partition.Table)}
+	gap := continuity.TablesLeftOut(entries, from, to, "")
+	gap.OfPartition = true
+	return gap
 }
 
 // restartAfter makes the relay begin a session after a gap's end, and backfill no publication's gap before that.

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/outboxes"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
@@ -33,7 +34,7 @@ func (p *publication) compareUnsaved(now *catalog.Published, found slot.Found) {
 	fingerprint := p.mark()
 	looked := catalog.LookedAt(fingerprint)
 	if err := now.ChangedSince(fingerprint); err != nil && looked != nil {
-		gap := checkpoint.Gap{From: looked.LSN, To: found.WALEnd, PublishedBefore: looked.OldestXID}
+		gap := continuity.PublicationChanged(*looked, found.WALEnd, err.Error())
 		gap.Tables = append(published(now.Tables), outboxes.ReplacedIn(err)...)
 		p.noteLeftOut(now, found.Info, gap, err)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -103,17 +102,18 @@ func (p *publication) changed(change slot.PublicationChange) {
 		p.set(change.Now)
 		return
 	}
-	gap := checkpoint.Gap{To: change.After, Reason: checkpoint.PublicationChanged, Detail: change.Err.Error(), Lengthened: change.Again, Tables: outboxes.ReplacedIn(change.Err)}
+	since := change.Before.Looked()
+	if since == nil {
+		since = &catalog.Looked{LSN: p.status.history().LSN}
+	}
+	gap := continuity.PublicationChanged(*since, change.After, change.Err.Error())
+	gap.Lengthened = change.Again
+	gap.Tables = outboxes.ReplacedIn(change.Err)
 	p.mu.Lock()
 	if gone := change.Now.Lacks(p.unpublished); gone != nil && !change.Again {
 		gap.Tables = append(gap.Tables, outboxes.ReplacedIn(gone)...)
 	}
 	p.mu.Unlock()
-	if before := change.Before; before != nil {
-		gap.From, gap.PublishedBefore = before.CurrentLSN, before.OldestXID
-	} else {
-		gap.From = p.status.history().LSN
-	}
 	if len(change.Now.Tables) > 0 { // logical messages come whatever it publishes
 		p.awaitPassed(p.monitor.Latest().Info, &gap)
 		p.gaps.Note(gap)
@@ -214,7 +214,7 @@ func (p *publication) compareCatalog(now *catalog.Published, session *resume) {
 		p.compareUnsaved(now, session.found)
 	} else if !check.Isolates() {
 		if err := now.ChangedSince(session.stored.Publication); err != nil {
-			gap := checkpoint.Gap{From: check.Last.LSN, To: check.End, PublishedBefore: check.Last.OldestXID}
+			gap := continuity.PublicationChanged(check.Last, check.End, err.Error())
 			gap.Tables = append(published(now.Tables), outboxes.ReplacedIn(err)...)
 			p.noteLeftOut(now, check.Server, gap, err)
 		}
@@ -232,7 +232,6 @@ func (p *publication) compareCatalog(now *catalog.Published, session *resume) {
 
 // noteLeftOut notes that rows were left out until the gap's end.
 func (p *publication) noteLeftOut(now *catalog.Published, server *slot.Info, gap checkpoint.Gap, why error) {
-	gap.Reason, gap.Detail = checkpoint.PublicationChanged, why.Error()
 	p.awaitPassed(server, &gap)
 	p.gaps.Note(gap)
 	p.monitor.Outlast(slot.PublicationChange{
@@ -273,14 +272,7 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 	if !looks {
 		return
 	}
-	gap := checkpoint.Gap{From: at, Reason: checkpoint.TableUnknown}
-	if exists {
-		gap.Detail = fmt.Sprintf("table %s was published, looks like an outbox, and is not configured: its rows are skipped", table)
-	} else {
-		gap.Detail = fmt.Sprintf("table %s was published, looked like an outbox, and is dropped: its rows are skipped", table)
-		gap.Dropped = []string{table.String()}
-	}
-	gap.Tables = []string{outboxes.Entry(rel.OID, table)}
+	gap := continuity.TableUnknown(rel.OID, table, exists, at)
 	err := p.gaps.Change(ctx, func(ctx context.Context) error {
 		c, err := p.opt.Store.Load(ctx)
 		if err == nil && c != nil {

@@ -27,6 +27,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
@@ -407,10 +408,7 @@ func (r *recovering) noteUnknown(ctx context.Context) error {
 	if err != nil || len(gaps) > 0 {
 		return err
 	}
-	return checkpoint.NoteGap(ctx, r.Conn, r.Config.Postgres.Slot, checkpoint.Gap{
-		To: r.start, Reason: checkpoint.SlotMissing,
-		Detail: fmt.Sprintf("%v, and walpost cannot determine what was published from it", r.slotErr),
-	})
+	return checkpoint.NoteGap(ctx, r.Conn, r.Config.Postgres.Slot, continuity.SlotUnknown(r.start, r.slotErr))
 }
 
 // makeSlot recreates the slot, unless a relay or another command has done that since this one began.

@@ -7,10 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jackc/pglogrepl"
-
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -26,25 +23,8 @@ func SlotGoneReason(cause error) string {
 	return ""
 }
 
-// SlotGone returns the gap of a slot that is gone. It begins at the stored checkpoint, not at the relay's
-// own position, because the server may have been restored. The next slot gives it an end.
-func SlotGone(stored *checkpoint.Checkpoint, reason, detail string) checkpoint.Gap {
-	return checkpoint.Gap{From: max(stored.LSN, stored.Began), Reason: reason, Detail: detail, PublishedBefore: stored.PublishedBefore}
-}
-
 // AnotherKafka compares two cluster ids. A cluster without an id never counts as another one.
 func AnotherKafka(before, now string) bool { return before != "" && now != "" && before != now }
-
-// KafkaMoved returns the gap for everything published to an earlier cluster. An operator decides on it:
-// after a planned move, consumers must not get years of rows again.
-func KafkaMoved(before, now string, to pglogrepl.LSN, open []checkpoint.Gap) checkpoint.Gap {
-	detail := stored.KafkaMoved(before, now)
-	return checkpoint.Gap{
-		To: to, Reason: checkpoint.AnotherKafka, Detail: detail,
-		// A gap between two other clusters may have been closed meanwhile, so only this one is extended.
-		Lengthened: slices.ContainsFunc(open, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.AnotherKafka && g.Detail == detail }),
-	}
-}
 
 // RecreatedTopics returns, sorted, the topics whose id differs from the one that the checkpoint has kept. Such a
 // topic has lost its records, wherever its partitions end. A topic that lacks either id does not count.
@@ -56,15 +36,6 @@ func RecreatedTopics(kept, now map[string]string) (topics []string) {
 	}
 	slices.Sort(topics)
 	return topics
-}
-
-// KafkaLost returns the gap for partitions that lack acknowledged records. An operator decides on it: a
-// topic can be recreated on purpose. It joins an open gap of the same reason, so it names that gap's topics too.
-func KafkaLost(lost map[checkpoint.Partition]int64, to pglogrepl.LSN, open []checkpoint.Gap) checkpoint.Gap {
-	gap := checkpoint.Gap{To: to, Reason: checkpoint.KafkaLost, Lost: lost}
-	gap.Detail = fmt.Sprintf("Kafka has lost records that it had acknowledged, of %s: the topic was deleted and recreated, a broker that lacks them leads a partition, or another cluster had answered at its address",
-		NameTopics(LostTopics(append(slices.Clone(open), gap))))
-	return gap
 }
 
 // LostTopics returns the topics that have lost records according to the gaps.

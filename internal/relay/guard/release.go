@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -85,10 +86,7 @@ func isIdle(ctx context.Context, conn *pgx.Conn, t catalog.Table, left *checkpoi
 
 // Release notes the gap first, and then advances the slot.
 func (p *Plan) Release(ctx context.Context, v *Verdict) error {
-	gone, err := checkpoint.NoteReleased(ctx, p.own, p.slot, checkpoint.Gap{
-		From: p.From, To: p.To, Reason: checkpoint.Released, PublishedBefore: p.publishedBefore,
-		Detail: "the slot was released before PostgreSQL would have invalidated it: " + v.String(),
-	})
+	gone, err := checkpoint.NoteReleased(ctx, p.own, p.slot, continuity.Released(p.From, p.To, p.publishedBefore, v.String()))
 	if err != nil {
 		return pg.Describe(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -56,7 +57,7 @@ func (c *Comparison) Gaps() (gaps []checkpoint.Gap) {
 	shared := -1
 	for _, f := range slices.Concat(c.vanished(), c.published()) {
 		d := tables.Decide(f.Facts)
-		gap := checkpoint.Gap{From: f.since.LSN, To: c.End, Reason: checkpoint.PublicationChanged, Detail: f.detail, Tables: f.entries, Only: true}
+		gap := continuity.TablesLeftOut(f.entries, f.since.LSN, c.End, f.detail)
 		switch {
 		case d.Missing == tables.NoRows:
 			continue

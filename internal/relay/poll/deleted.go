@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
 )
 
@@ -21,10 +21,8 @@ func (s *Stream) watchDeletions(session *scan.Session) {
 	}
 	session.DeletionInterval = min(s.opt.CheckInterval, maxDeletionInterval)
 	session.OnDeleted = func(loss scan.Loss) {
-		s.opt.NoteGap(checkpoint.Gap{ // without a From, further losses extend the open gap
-			Reason: checkpoint.RowsDeleted, To: pglogrepl.LSN(loss.Position),
-			Detail: fmt.Sprintf("rows of %s seem to have been deleted before the relay read them: most recently, it found no row for %d of the sequence numbers %d to %d",
-				s.opt.Table, loss.Missing, loss.First, loss.Last),
-		})
+		detail := fmt.Sprintf("rows of %s seem to have been deleted before the relay read them: most recently, it found no row for %d of the sequence numbers %d to %d",
+			s.opt.Table, loss.Missing, loss.First, loss.Last)
+		s.opt.NoteGap(continuity.RowsDeleted(pglogrepl.LSN(loss.Position), detail))
 	}
 }

@@ -46,8 +46,7 @@ func (c *Checkpointer) BeginAdvanced(b Beginning) bool {
 	switch {
 	case left == nil:
 	case b.MaybeAdvanced:
-		// It has the offsets from before this start.
-		gap := checkpoint.Gap{From: max(left.LSN, left.Began), Reason: checkpoint.SlotMoved, PublishedBefore: left.PublishedBefore, Offsets: left.Older, NotedAt: left.SavedAt}
+		gap := continuity.SlotAdvanced(left)
 		if left.Advanced != nil {
 			gap = *left.Advanced
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
@@ -28,7 +29,7 @@ func (r *Reader) initialTables(ctx context.Context, conn *pgx.Conn) ([]*catalog.
 	} else if err != nil {
 		return nil, nil, err
 	}
-	gap := &checkpoint.Gap{Reason: checkpoint.PublicationChanged, Only: true, Detail: "the snapshot left out a table: " + refused.Err().Error()}
+	gap := new(continuity.TablesLeftOut(nil, 0, 0, "the snapshot left out a table: "+refused.Err().Error()))
 	for _, t := range refused {
 		gap.Tables = append(gap.Tables, stored.Table{OID: t.Definition.OID, Name: t.Name.String()}.String())
 	}

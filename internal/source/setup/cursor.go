@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -128,7 +129,7 @@ func (p *planner) planCursors() error {
 	}
 	first := s.cursors[p.names()[0]]
 	if p.own.lacking && (first != nil || s.proven) {
-		p.planGap(creating, lostTablesGap(fmt.Sprintf("table %s was polled", p.Tables[0])))
+		p.planGap(creating, continuity.CheckpointMissing(fmt.Sprintf("table %s was polled", p.Tables[0])))
 	} else if s.touched && !s.proven {
 		p.add(Step{Warning: touchedWarnings[p.Source]})
 	}

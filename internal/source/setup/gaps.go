@@ -13,6 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -22,10 +23,8 @@ import (
 func (p *planner) planSlotGaps() {
 	s := p.slot
 	if p.publication.found == nil && !s.hasPublished() { // a relay that has published detects this itself
-		p.planGap(finishing, checkpoint.Gap{
-			Reason: checkpoint.PublicationChanged, From: s.stored.Began, PublishedBefore: s.stored.PublishedBefore,
-			Detail: fmt.Sprintf("publication %q did not exist", p.Publication),
-		})
+		since := catalog.Looked{LSN: s.stored.Began, OldestXID: s.stored.PublishedBefore}
+		p.planGap(finishing, continuity.PublicationChanged(since, 0, fmt.Sprintf("publication %q did not exist", p.Publication)))
 	}
 	// A connector's slot usually starts without the tables, so its use alone does not show that they existed.
 	existed := !p.Connector || p.own.remains
@@ -33,7 +32,7 @@ func (p *planner) planSlotGaps() {
 	switch {
 	case !p.own.lacking:
 	case s.claimed, existed && (s.used || relayStreams):
-		gap := lostTablesGap(fmt.Sprintf("slot %q was in use", p.Slot))
+		gap := continuity.CheckpointMissing(fmt.Sprintf("slot %q was in use", p.Slot))
 		for _, t := range p.Tables {
 			if def := p.tables[t].def; def != nil {
 				gap.Tables = append(gap.Tables, stored.Table{OID: def.OID, Name: t.String()}.String())
@@ -47,11 +46,6 @@ func (p *planner) planSlotGaps() {
 			Fix:  problem.Do("no action is needed if this database never had them. Otherwise delete no rows yet, and run %q while the relay runs", walpost.Verify),
 		}})
 	}
-}
-
-func lostTablesGap(evidence string) checkpoint.Gap {
-	detail := evidence + ", and walpost's tables were gone, with the events in quarantine"
-	return checkpoint.Gap{Reason: checkpoint.CheckpointMissing, Detail: detail}
 }
 
 func (p *planner) planGap(in phase, gap checkpoint.Gap) {
@@ -111,7 +105,7 @@ func (a *applier) recordSlotGap(ctx context.Context, systemID string) (bool, err
 	if err != nil {
 		return false, failed("read the gaps", err)
 	}
-	gap := slotGap(a.Slot, from, last, otherCluster)
+	gap := continuity.SlotCreated(a.Slot, from, last, otherCluster)
 	recorded := slices.IndexFunc(open, func(g checkpoint.Gap) bool { return g.To == 0 && !g.Unconfigured() })
 	switch {
 	case recorded >= 0 && !otherCluster:
@@ -149,28 +143,6 @@ func (a *applier) resumeCheckpoint(ctx context.Context, systemID string) (*check
 		last, err = checkpoint.Read(ctx, a.primary, a.Slot)
 	}
 	return last, from, err
-}
-
-// slotGap returns the gap between the last checkpoint of the slot from, and the new slot name.
-func slotGap(name, from string, last *checkpoint.Checkpoint, otherCluster bool) checkpoint.Gap {
-	gap := checkpoint.Gap{From: max(last.LSN, last.Began), Reason: checkpoint.SlotMissing, PublishedBefore: last.PublishedBefore}
-	switch {
-	case otherCluster && last.Original:
-		gap.Reason = checkpoint.Upgraded
-		gap.Detail = fmt.Sprintf("the cluster was upgraded, and slot %q was not migrated", name)
-	case otherCluster:
-		gap.Reason = checkpoint.AnotherCluster
-		gap.PublishedBefore = "" // its transaction ids mean nothing here
-		gap.Detail = fmt.Sprintf("walpost has published up to %s of another database cluster (system identifier %s), as before a dump",
-			last.LSN, last.SystemID)
-	case last.LSN == 0:
-		gap.Detail = fmt.Sprintf("slot %q was dropped or lost; nothing was published from it", name)
-	case from != name:
-		gap.Detail = fmt.Sprintf("slot %q is new, and walpost has published these tables from slot %q up to %s", name, from, last.LSN)
-	default:
-		gap.Detail = fmt.Sprintf("slot %q was dropped or lost, and walpost has published from it up to %s", name, last.LSN)
-	}
-	return gap
 }
 
 // endGaps ends the open-ended gaps where a new slot begins.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
 )
@@ -122,7 +123,7 @@ func (f *Follower) noteOldPrimary(ctx context.Context, gap checkpoint.Gap) {
 // transient. With allWaiting, the point of divergence is unknown, everything pending in old's slot counts, and
 // ours may be nil.
 func (f *Follower) onlyOn(ctx context.Context, old pg.OldPrimary, ours *pgx.ConnConfig, allWaiting bool) (gap checkpoint.Gap, err error) {
-	gap.Reason, gap.From = checkpoint.OldPrimary, pglogrepl.LSN(old.Timeline) // without a position, this tells the gaps of two failovers apart
+	gap = continuity.OldPrimary(int64(old.Timeline))
 	limited, cancel := context.WithTimeout(ctx, oldPrimaryTimeout)
 	defer cancel()
 	conn, err := pg.Connect(limited, old.Config, f.Application)
