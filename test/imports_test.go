@@ -395,7 +395,7 @@ var pure = []string{
 // testOnly modules never reach the product's binary.
 var testOnly = []string{
 	"github.com/twmb/franz-go", "github.com/testcontainers/", "github.com/docker/", "github.com/moby/",
-	"go.uber.org/goleak", "github.com/hamba/avro", "github.com/google/go-cmp", "github.com/stretchr/", "github.com/ulikunitz/xz",
+	"go.uber.org/goleak", "github.com/iskorotkov/avro", "github.com/google/go-cmp", "github.com/stretchr/", "github.com/ulikunitz/xz",
 	modulePath + "internal/testkit", modulePath + "sink/sinktest", "testing",
 }
 
