@@ -24,7 +24,7 @@
 //
 // A point is one line where it belongs, with its name written out:
 //
-//	failpoint.Hit("relay.before-confirm")
+//	failpoint.Hit("progress.before-confirm")
 //
 //	if err := failpoint.Fail("sink.before-register"); err != nil {
 //		return err

@@ -58,8 +58,8 @@ func Points() []Point {
 		{"quarantine.after-released", Quarantining, false},
 
 		// The mark moves.
-		{"relay.before-confirm", Running, false},
-		{"relay.after-confirm", Running, false}, // the stream may tell the server
+		{"progress.before-confirm", Running, false},
+		{"progress.after-confirm", Running, false}, // the stream may tell the server
 		{"slot.before-status", Running, true},
 		{"slot.after-status", Running, true}, // the server was told
 		{"checkpoint.before-save", Running, true},

@@ -61,7 +61,7 @@ type Confirmer struct {
 
 // Confirm gives the mark to the stream, as far as that is safe. The stream sends it with its next status update.
 func (c *Confirmer) Confirm() {
-	failpoint.Hit("relay.before-confirm")
+	failpoint.Hit("progress.before-confirm")
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stream == nil || c.nothing || c.unproven || c.publicationErr != nil {
@@ -88,7 +88,7 @@ func (c *Confirmer) Confirm() {
 	}
 	c.maxConfirmed = max(c.maxConfirmed, mark)
 	c.stream.Confirm(mark)
-	failpoint.Hit("relay.after-confirm")
+	failpoint.Hit("progress.after-confirm")
 }
 
 // passesUnsaved reports whether a position may lie beyond an event that the checkpoint lacks. The mutex is held.
