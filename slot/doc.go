@@ -1,6 +1,5 @@
-// Package slot owns the replication slot and the replication session. It is the only user of the replication protocol,
-// and passes messages on without knowing what they mean. It may import catalog, which checks the tables and their
-// publication, but not tablescan, which reads rows.
+// Package slot owns the replication slot and its stream, and passes messages on without knowing what they mean. It may
+// import catalog, which checks the tables and their publication, but not tablescan, which reads rows.
 //
 // This package is a part of the relay. Applications that write or consume events need
 // [github.com/walpost/walpost/outbox] instead.

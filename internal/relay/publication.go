@@ -37,7 +37,7 @@ type publication struct {
 
 	attached attachedPartitions
 
-	recreated  sync.Map      // the OIDs of tableCheck.recreated
+	recreated  sync.Map      // the OIDs of outboxes.Comparison.Recreated
 	mended     chan struct{} // a token when the publication is right again
 	changesEnd atomic.Uint64 // all known changes of the catalog were committed before this LSN
 	// outdated says that the instance has yielded the slot since its last comparison. It is a flag, and not a nil

@@ -13,7 +13,7 @@ import (
 
 var errMaybeRestored = errors.New("restarting the stream to search Kafka for the rows of a recreated table")
 
-// takeRecreated reports whether the table is one of tableCheck.recreated, and forgets it.
+// takeRecreated reports whether the table is one of outboxes.Comparison.Recreated, and forgets it.
 func (p *publication) takeRecreated(oid uint32) bool {
 	_, found := p.recreated.LoadAndDelete(oid)
 	return found

@@ -1,7 +1,7 @@
 // Package overwrite fills memory that its owner does not use any more, in builds with
 // the tag "overwrite". A test then fails when other code still reads that memory:
 //
-//	go test -tags overwrite ./sink/ ./slot/ ./decoder/ ./internal/relay/ ./test/sim/
+//	go test -tags overwrite ./sink/ ./slot/... ./decoder/ ./internal/relay/ ./test/sim/
 //
 // The relay copies an event as few times as possible, and all its buffers are used again.
 // The files that own the buffers say at the top how long each one is valid:

@@ -171,10 +171,10 @@ var (
 		problem.Do("If it persists, put the primary's own address in the DSN")})
 	SlotMissing = define("slot_missing", Kind{Postgres, Stops, Page, false, ByRelay, "the replication slot is missing",
 		"The slot does not exist (exit code 4).",
-		problem.Do("Run %q, or %q for a new installation", walpost.RecoverOffline, walpost.Init).Then("Then start the relay")})
+		problem.Do("Run %q with the relay's options, or %q for a new installation", walpost.RecoverOffline, walpost.Init).Then("Then start the relay")})
 	SlotLost = define("slot_lost", Kind{Postgres, Stops, Page, false, ByRelay, "the replication slot is lost",
 		"PostgreSQL invalidated the slot (exit code 4).",
-		problem.Do("Run %q", walpost.RecoverOffline).Then("Then start the relay")})
+		problem.Do("Run %q with the relay's options", walpost.RecoverOffline).Then("Then start the relay")})
 	SlotUnfit = define("slot_unfit", Kind{Postgres, Stops, Page, false, ByOperator, "the replication slot is unsuitable",
 		"The slot is physical, or has the wrong plugin, database or `two_phase` setting (exit code 4).",
 		problem.Do(`Follow the hint, or choose another "postgres.slot"`)})

@@ -78,7 +78,7 @@ func (o *Known) note(table stored.Table) {
 }
 
 // FollowRenames notes the new names of known tables, so that a table which later takes such a name counts as a
-// IsReplacement. A table keeps its former name if another one has taken that. Safe for concurrent use.
+// replacement. A table keeps its former name if another one has taken that. Safe for concurrent use.
 func (o *Known) FollowRenames(now *catalog.Published) {
 	byOID := now.ByOID()
 	for _, entry := range o.Entries() {
