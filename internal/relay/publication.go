@@ -293,7 +293,7 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 func (p *publication) endUnconfigured(c *checkpoint.Checkpoint, found slot.Found) {
 	for i := range c.Gaps {
 		gap := &c.Gaps[i]
-		is := func(t catalog.PublishedTable) bool { return slices.Contains(gap.Tables, t.Table.String()) }
+		is := func(t catalog.PublishedTable) bool { return slices.Contains(gap.Tables, t.String()) }
 		if gap.Unconfigured() && slices.ContainsFunc(found.Published.Tables, is) {
 			gap.To, gap.Lengthened = found.WALEnd, true
 			p.gaps.Note(*gap)
