@@ -303,7 +303,7 @@ func TestKafkaOnlyCompared(t *testing.T) {
 	o.exec(`lock table walpost.checkpoint in share mode`)
 	writer := o.at(server)
 	writer.insertMany("order", 11, 3, 3)
-	writer.awaitConfirmed()
+	r.awaitPublished(3)
 	until := query[string](o, `select pg_current_wal_insert_lsn()::text`)
 	o.exec(`rollback`)
 	o.insertMany("order", 101, 5, 3)
