@@ -120,10 +120,9 @@ func TestUnattendedKafkaOutageInvalidatesSlot(t *testing.T) {
 		return query[bool](o, `select wal_status = 'lost' from pg_replication_slots`)
 	})
 	pair[0].awaitSaid("delivering the events in flight before exiting")
+	pair[0].awaitReason("slot_lost")
 	pair[1].awaitSaid("waiting to recreate the lost slot")
-	for _, r := range pair {
-		r.awaitReason("kafka_unreachable")
-	}
+	pair[1].awaitReason("kafka_unreachable")
 	o.wantRecoveries(0)
 	must.OK(t, cluster.Resume(0))
 	o.wantPairRecovers(pair, load)
