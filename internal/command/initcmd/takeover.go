@@ -26,7 +26,7 @@ func NeedsTakeover(ctx context.Context, a *command.App, cfg *config.Config) bool
 // takeoverAfterInit returns the takeover that has init's settings, except its login, which is the owner's.
 func takeoverAfterInit(a *command.App, cmd *cobra.Command, cfg *config.Config) string {
 	next := "walpost debezium takeover " + shell.Quote(config.Mask(cfg.Debezium.Config, false))
-	next += command.RepeatFlags(cmd, cmd.Root().PersistentFlags(), "dsn-file") + a.SelectionFlags(cmd, cfg, cfg.Postgres.Slot)
+	next += command.RepeatFlags(cmd, cmd.Root().PersistentFlags(), "dsn", "dsn-file") + a.SelectionFlags(cmd, cfg, cfg.Postgres.Slot)
 	if cmd.Flags().Changed("snapshot") {
 		next += " --snapshot " + cfg.Postgres.Snapshot
 	}
