@@ -96,7 +96,8 @@ func TestPartitioners(t *testing.T) {
 				o.insertMany("undecided", 2*keys, keys, keys)
 				o.awaitConfirmed()
 				stdout, _, code := o.run("status", "-o", "json", "--admin-listen", r.Admin())
-				if n := len(o.read("undecided")); n != keys || code == 0 || !strings.Contains(stdout, `"partitioner_undecided"`) {
+				quarantined := strings.Contains(stdout, `"quarantined"`) && strings.Contains(stdout, health.PartitionerUndecided.String())
+				if n := len(o.read("undecided")); n != keys || code == 0 || !quarantined {
 					t.Errorf("without the setting, the topic has %d records, and status exits with %d: %s", n, code, stdout)
 				}
 				r.stop()
