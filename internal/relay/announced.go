@@ -47,6 +47,7 @@ func (t *term) checkDescribed(ctx context.Context, c *decoder.Change) error {
 	}
 	if t.publication.takeRecreated(c.Relation.OID) && t.kafka != nil && !t.checkpointer.Disabled() {
 		t.scanWhole.Store(true)
+		t.reloaded.Store(&catalog.Table{Schema: c.Relation.Namespace, Name: c.Relation.Name})
 		return errMaybeRestored
 	}
 	if len(t.gaps.Open()) == 0 {

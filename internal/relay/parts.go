@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // env is what every part has: the options, and the ways to reach the supervisor.
@@ -70,8 +71,9 @@ type parts struct {
 	copies       *copyCheck
 	gaps         *continuity.Book
 	backfills    *backfill.Scheduler
-	scanWhole    atomic.Bool // see restoredtable.go
-	postponed    sync.Map    // postponements by gap id; see successors.go
+	scanWhole    atomic.Bool                   // see restoredtable.go
+	reloaded     atomic.Pointer[catalog.Table] // the table for which scanWhole was set
+	postponed    sync.Map                      // postponements by gap id; see successors.go
 	verdicts     *verdicts
 	census       quarantine.Census
 	recent       recent

@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // A tenant's table can be restored from its dump while it is already published, so that its history arrives through the
@@ -39,4 +41,15 @@ func (t *term) wholeTopics(plan *scanPlan) *dedup.Since {
 		topics[p.Topic] = true
 	}
 	return &dedup.Since{All: true, Topics: func(name string) bool { return topics[name] }}
+}
+
+// allowOlderCopies lets the records of a recreated table count although they are older than the commit that has reloaded
+// their rows. Ids that are reused stay so.
+func (t *term) allowOlderCopies(reuse sink.Reuse, table *catalog.Table) {
+	if table == nil {
+		return
+	}
+	if source, ok := t.opt.Translator.Lookup(table.Schema, table.Name); ok && reuse[uint32(source)] == sink.DistinctIDs {
+		reuse[uint32(source)] = sink.UniqueIDs
+	}
 }

@@ -7,11 +7,16 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/sink"
+	"github.com/walpost/walpost/slot/catalog"
 )
 
 // expectReuse tells the sink and the quarantine in which tables equal content does not prove the same event (I11). It
 // queries the catalog only if events will be compared, which they usually are not after a clean shutdown.
 func (t *term) expectReuse(ctx context.Context, from origin, entries *checkpoint.InQuarantine) error {
+	var reloaded *catalog.Table
+	if !from.tables {
+		reloaded = t.reloaded.Swap(nil)
+	}
 	hasEntries := entries != nil && (!entries.Empty || len(entries.Decided) > 0)
 	if t.opt.Reuse == nil || t.opt.Source.Messages || !from.tables && !hasEntries && !t.kafka.HasCopies() {
 		return nil
@@ -26,6 +31,7 @@ func (t *term) expectReuse(ctx context.Context, from origin, entries *checkpoint
 		t.log.Warn("cannot determine whether event ids are unique; events that Kafka has may be duplicated", zap.Error(err))
 		reuse = sink.Reuse{0: sink.ReusedIDs} // the tables without an entry count alike
 	}
+	t.allowOlderCopies(reuse, reloaded)
 	t.kafka.ExpectReuse(reuse)
 	t.quarantine.ExpectReuse(reuse)
 	return nil
