@@ -121,12 +121,13 @@ func newShopAfterAnotherClient(t *testing.T) *shop {
 	return s
 }
 
-// TestContinuingAfterAnotherClient starts with the default, so that the next version waits for events that have had their effects.
+// TestContinuingAfterAnotherClient starts with FirstOne, so that the next version waits for events that have had their effects.
 func TestContinuingAfterAnotherClient(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
 	page := manual.Read(t, "reference/consumer-repairs.md", earlierEvents)
 	s := newShopAfterAnotherClient(t)
+	s.consumer.options.Consumer.FirstVersion = outbox.FirstOne
 	s.consumer.start()
 	s.awaitParked(s.app.write("42", `{}`))
 	release := page.Step(2).Inline("continue_at_first")

@@ -1,7 +1,6 @@
 package recipes
 
 import (
-	"os"
 	"syscall"
 	"testing"
 
@@ -133,9 +132,7 @@ func TestRebuildCounters(t *testing.T) {
 	s.app.write("2", `{}`)
 	s.app.write("unpublished", `{}`)
 
-	create, err := os.ReadFile("../../outbox/sql/counter.sql")
-	must.OK(t, err)
-	s.psql(ownerRole, string(create))
+	s.psql(ownerRole, page.Step(1).Block("create table"))
 	s.env["CONSUMER_DSN"] = s.consumer.dsn
 	s.sh(ownerRole, page.Step(2).Block("psql"))
 	s.psql(ownerRole, page.Step(3).Block("insert"))
