@@ -108,6 +108,11 @@ func (r *Reader) askUnlessUnpublished(ctx context.Context, conn *pgx.Conn, mode 
 	if holder, _ := pg.Holder(ctx, conn, pg.SnapshotLock+r.Config.Postgres.Slot); holder != "" { // the records are another instance's
 		return 0, r.inUse()
 	}
+	if now, err := slot.Inspect(ctx, conn, r.Config.Postgres.Slot); err != nil {
+		return 0, err
+	} else if now.Active { // that instance has finished its snapshot since info was read
+		return 0, r.inUse()
+	}
 	if err != nil {
 		r.Log.Warn("cannot determine whether the topics of the outbox's rows have records", zap.Error(err))
 	}
