@@ -46,7 +46,6 @@ func (t *term) checkDescribed(ctx context.Context, c *decoder.Change) error {
 		t.log.Debug("cannot determine which columns the publication omitted", zap.Error(err))
 	}
 	if t.publication.takeRecreated(c.Relation.OID) && t.kafka != nil && !t.checkpointer.Disabled() {
-		t.scanWhole.Store(true)
 		t.reloaded.Store(&catalog.Table{Schema: c.Relation.Namespace, Name: c.Relation.Name})
 		return errMaybeRestored
 	}

@@ -71,8 +71,7 @@ type parts struct {
 	copies       *copyCheck
 	gaps         *continuity.Book
 	backfills    *backfill.Scheduler
-	scanWhole    atomic.Bool                   // see restoredtable.go
-	reloaded     atomic.Pointer[catalog.Table] // the table for which scanWhole was set
+	reloaded     atomic.Pointer[catalog.Table] // see restoredtable.go
 	postponed    sync.Map                      // postponements by gap id; see successors.go
 	verdicts     *verdicts
 	census       quarantine.Census

@@ -96,7 +96,7 @@ func (p *publication) changed(change slot.PublicationChange) {
 	}
 	p.changesEnd.Store(uint64(change.After))
 	if before := change.Before; before != nil && !change.Again {
-		p.noteAttached(change.Now, catalog.Looked{LSN: before.CurrentLSN, OldestXID: before.OldestXID}, change.After)
+		p.noteAttached(change.Now, *before.Looked(), change.After)
 	}
 	if isolated := !change.Again && p.checkSelected(change); isolated || change.Err == nil {
 		p.set(change.Now)

@@ -33,7 +33,7 @@ func (r *Relay) rescan(intake, delivery context.Context) error {
 
 // wholeTopics returns the topics that this slot has written to, if the scan must read them from their beginning.
 func (t *term) wholeTopics(plan *scanPlan) *dedup.Since {
-	if t.kind != fromStream || !t.scanWhole.Load() {
+	if t.kind != fromStream || t.reloaded.Load() == nil {
 		return nil
 	}
 	topics := make(map[string]bool)

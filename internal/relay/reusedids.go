@@ -15,7 +15,7 @@ import (
 func (t *term) expectReuse(ctx context.Context, from origin, entries *checkpoint.InQuarantine) error {
 	var reloaded *catalog.Table
 	if !from.tables {
-		reloaded = t.reloaded.Swap(nil)
+		reloaded = t.reloaded.Swap(nil) // the scan is complete, and the checkpoint has its offsets
 	}
 	hasEntries := entries != nil && (!entries.Empty || len(entries.Decided) > 0)
 	if t.opt.Reuse == nil || t.opt.Source.Messages || !from.tables && !hasEntries && !t.kafka.HasCopies() {

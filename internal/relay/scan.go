@@ -127,9 +127,6 @@ func (t *term) widenScan(ctx context.Context, plan *scanPlan, facts scanFacts, w
 			return err
 		}
 	}
-	if t.kind == fromStream {
-		t.scanWhole.Store(false) // the checkpoint has the offsets
-	}
 	return nil
 }
 

@@ -59,7 +59,7 @@ func (p *publication) checkSelected(change slot.PublicationChange) bool {
 	}
 	c := &outboxes.Comparison{
 		Before: before, Now: change.Now, End: change.After, Server: p.monitor.Latest().Info, Selects: p.opt.Selects,
-		Last:           catalog.Looked{LSN: change.Before.CurrentLSN, OldestXID: change.Before.OldestXID, NextXID: change.Before.NextXID},
+		Last:           *change.Before.Looked(),
 		CompleteBefore: cmp.Or(completeBefore, change.Before.OldestXID),
 		Streamed:       p.tables.Entries(),
 		NotSkipped:     func(catalog.PublishedTable) bool { return true },
