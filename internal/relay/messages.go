@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rowchange"
@@ -66,6 +67,7 @@ func (p *pump) publishesUnasked() bool {
 
 // screenUnasked corrects the translator's result for such a message. One that is too large for the relay goes to the
 // quarantine. If its parts were not stored, it gets an entry without content, so that the loss is reported.
+// Without a quarantine, the relay stalls at it.
 func (p *pump) screenUnasked(c *decoder.Change, publish bool, err error) (bool, error) {
 	switch {
 	case event.IsRegistryAway(err):
@@ -77,17 +79,16 @@ func (p *pump) screenUnasked(c *decoder.Change, publish bool, err error) (bool, 
 		return publish, nil
 	}
 	cause := rowchange.TooLarge(c, nil)
-	if p.large.isIncomplete(c) {
-		if !p.quarantine.On() {
-			p.log.Warn("skipping an oversized logical message: there is no quarantine", zap.Error(cause),
-				zap.String("prefix", fmt.Sprintf("%.100s", c.Message.Prefix)), zap.String("hint", unaskedHint))
-			return false, nil
-		}
+	exclude := health.ExcludePrefixHint
+	switch {
+	case !p.quarantine.On():
+		exclude = problem.If("it is another tool's", "add its prefix to message.prefix.exclude.list, and restart walpost")
+	case p.large.isIncomplete(c):
 		p.large.forgone = true
 		cause = rowchange.ContentNotStored(c)
 	}
 	cause.Table = fmt.Sprintf("(logical message %.100q)", c.Message.Prefix)
-	cause.Fix = cause.Fix.OrElse(health.ExcludePrefixHint)
+	cause.Fix = cause.Fix.OrElse(exclude)
 	return false, cause
 }
 

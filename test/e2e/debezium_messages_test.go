@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
@@ -86,5 +87,31 @@ func TestOversizedMessagesBeyondTheShare(t *testing.T) {
 	}
 	o.exec(`select pg_logical_emit_message(true, 'orders', 'x')`)
 	o.awaitCount("message", 1)
+	r.stop()
+}
+
+// TestOversizedMessageWithoutQuarantine checks that a relay without walpost's tables stalls at a message that is too
+// large for it, and continues once the prefix is excluded.
+func TestOversizedMessageWithoutQuarantine(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
+	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("message"), Partitions: 1})
+	keys := with("topic.prefix", o.prefix, "key.converter", connectJSON, "value.converter", connectJSON, "snapshot.mode", "no_data")
+	connector, worker := o.connectorFiles(keys)
+	o.withFiles(0, connector, worker, "init", "--checkpoint=false")
+	flags := []string{"--max-event-bytes", "4MiB", "--snapshot", "none"}
+	r := o.runDebezium(connector, worker, flags...)
+	r.awaitReady()
+	o.exec(`select pg_logical_emit_message(true, 'tool', repeat('x', 5000000))`)
+	o.exec(`select pg_logical_emit_message(true, 'orders', 'x')`)
+	r.awaitReason(health.Poison.String())
+	r.kill()
+
+	keys["message.prefix.exclude.list"] = "tool"
+	connector, worker = o.connectorFiles(keys)
+	r = o.runDebezium(connector, worker, flags...)
+	o.awaitCount("message", 1)
+	o.awaitConfirmed()
 	r.stop()
 }
