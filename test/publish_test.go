@@ -253,6 +253,7 @@ func offlineShell(t *testing.T, repo string, env []string) shell {
 	t.Helper()
 	online := shell{repo, append(os.Environ(), env...)}
 	online.must(t, "go list -deps ./cmd/walpost; GOWORK=off go list -deps -modfile=.ci/nfpm.mod github.com/goreleaser/nfpm/v2/cmd/nfpm")
+	online.must(t, "for package in spring python; do .ci/$package-dist "+t.TempDir()+" v0.0.1; done")
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		t.Errorf("a tool tried to reach %s", r.Host)
 		w.WriteHeader(http.StatusForbidden)
@@ -265,6 +266,7 @@ func offlineShell(t *testing.T, repo string, env []string) shell {
 		"PATH="+online.must(t, "tools=$(.ci/tools); echo $tools/bin:$(go env GOROOT)/bin:$PATH"), "HOME="+home, "repo="+repo,
 		"XDG_CACHE_HOME="+cache, "HELM_CACHE_HOME="+home, "COSIGN_PASSWORD=test",
 		"GOCACHE="+online.must(t, "go env GOCACHE"), "GOMODCACHE="+online.must(t, "go env GOMODCACHE"), "GOPROXY=off",
+		"MAVEN_ARGS=--offline", // Maven ignores the proxy's variables
 		"HTTP_PROXY="+proxy.URL, "HTTPS_PROXY="+proxy.URL, "TUF_MIRROR="+proxy.URL,
 	)}
 }
