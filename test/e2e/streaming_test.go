@@ -60,6 +60,7 @@ func TestStreamingSurvivesKillAndReconnect(t *testing.T) {
 		r = o.start("--streaming")
 		testkit.ExecOn(t, open, ledgerImportSQL+"; commit")
 		o.awaitCount("order", 2)
+		o.awaitConfirmed() // an earlier reconnect reads the large transaction again, which can cause a fallback
 		o.exec(`select pg_terminate_backend(active_pid) from pg_replication_slots where slot_name = $1`, o.slot)
 		o.insert(newEvent("order", "a", 3))
 		o.awaitConfirmed()
