@@ -22,7 +22,9 @@ import (
 )
 
 func main() {
-	os.Exit(run(context.Background(), os.Args[1:], os.Environ(), os.Stdin, os.Stdout, os.Stderr))
+	code := run(context.Background(), os.Args[1:], os.Environ(), os.Stdin, os.Stdout, os.Stderr)
+	pg.FinishCancels()
+	os.Exit(code)
 }
 
 // runsUntilStopped reports whether a command can wait for events or redraw the screen indefinitely, so that its silence is no delay.

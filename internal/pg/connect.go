@@ -57,7 +57,9 @@ func Connect(ctx context.Context, cfg *pgx.ConnConfig, application string) (*pgx
 	}
 	ctx = withChecks(ctx, checks...)
 	cfg = Prepared(cfg, application)
-	if !shared {
+	if shared {
+		cfg.DialFunc = cancels.dial
+	} else {
 		SetDefault(&cfg.Config, "statement_timeout", statementTimeout)
 		SetDefault(&cfg.Config, "lock_timeout", lockTimeout)
 	}
