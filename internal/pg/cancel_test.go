@@ -22,9 +22,9 @@ func TestCancelRequestHoldsTheGate(t *testing.T) {
 	must.OK(t, err)
 	cfg.Host, cfg.Port, cfg.Fallbacks = through.Host, through.Port, nil
 	isFree := func() bool {
-		free := cancels.open.TryLock()
+		free := cancelGate.TryLock()
 		if free {
-			cancels.open.Unlock()
+			cancelGate.Unlock()
 		}
 		return free
 	}

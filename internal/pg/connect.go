@@ -58,7 +58,7 @@ func Connect(ctx context.Context, cfg *pgx.ConnConfig, application string) (*pgx
 	ctx = withChecks(ctx, checks...)
 	cfg = Prepared(cfg, application)
 	if shared {
-		cfg.DialFunc = cancels.dial
+		cfg.DialFunc = dialPooled
 	} else {
 		SetDefault(&cfg.Config, "statement_timeout", statementTimeout)
 		SetDefault(&cfg.Config, "lock_timeout", lockTimeout)
