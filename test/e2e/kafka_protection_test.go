@@ -75,7 +75,7 @@ func TestOldPartitionOffline(t *testing.T) {
 	o.insertMany("old", 1, 10, 3)
 	o.insertMany("order", 1, 500, 31)
 	r.awaitPublished(510)
-	r.await("fencing", func(s admin.Status) bool { return s.Protection.Fence == nil }) // a new cluster has no coordinator at first
+	r.awaitFence()
 	r.kill()
 	leader := leaderOf(t, o.brokers, old, 0)
 	must.OK(t, cluster.Kill9(t.Context(), leader))
@@ -112,7 +112,7 @@ func TestReplicaGone(t *testing.T) {
 	o.insertMany("old", 1, 10, 3)
 	o.insertMany("order", 1, 500, 31)
 	r.awaitPublished(510)
-	r.await("fencing", func(s admin.Status) bool { return s.Protection.Fence == nil }) // a new cluster has no coordinator at first
+	r.awaitFence()
 	o.awaitConfirmed()
 	r.kill()
 	must.OK(t, cluster.Kill9(t.Context(), leaderOf(t, o.brokers, old, 0)))

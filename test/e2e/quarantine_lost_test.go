@@ -22,7 +22,7 @@ func TestI9QuarantineLost(t *testing.T) {
 		r := o.start()
 		r.awaitReady()
 		// Until a new broker has a transaction coordinator, the relay uses another producer ID, and the backfill would repeat its records.
-		r.await("fencing", func(s admin.Status) bool { return s.Protection.Fence == nil })
+		r.awaitFence()
 		o.insertMany("order", 1, 10, 3)
 		r.awaitPublished(10)
 		o.awaitConfirmed()

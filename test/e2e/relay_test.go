@@ -128,6 +128,12 @@ func (r *relay) awaitReady() {
 	r.await("readiness", func(s admin.Status) bool { return s.Ready })
 }
 
+// awaitFence waits until the relay has a fence. A new cluster has no transaction coordinator at first.
+func (r *relay) awaitFence() {
+	r.t.Helper()
+	r.await("fencing", func(s admin.Status) bool { return s.Protection.Fence == nil })
+}
+
 // awaitPublished waits until this process has published n events and has none
 // in flight.
 func (r *relay) awaitPublished(n uint64) {
