@@ -55,11 +55,10 @@ func (t quarantineTerm) HoldsLostTopics() bool     { return t.holdsLostTopics() 
 func (t quarantineTerm) PassesWaitingTopics() bool {
 	return t.kind == fromLoss && t.waitsOnLoss()
 }
-func (t quarantineTerm) Proven() bool         { return t.confirmer.OnProvenStream() }
-func (t quarantineTerm) Replayed() bool       { return t.replayed.Load() }
-func (t quarantineTerm) Replaying() bool      { return t.replaying() }
-func (t quarantineTerm) Ended() bool          { return t.ended() }
-func (t quarantineTerm) Ignore(reason string) { t.status.ignore(reason) }
+func (t quarantineTerm) Proven() bool    { return t.confirmer.OnProvenStream() }
+func (t quarantineTerm) Replayed() bool  { return t.replayed.Load() }
+func (t quarantineTerm) Replaying() bool { return t.replaying() }
+func (t quarantineTerm) Ended() bool     { return t.ended() }
 
 func (t quarantineTerm) PumpProgress() (turns uint64, blocked bool) {
 	return t.pump.turns.Load(), t.pump.wait.isBlocked()

@@ -11,8 +11,8 @@
 //   - The Writer stores the events that the sink hands over.
 //   - The Releaser runs on its own goroutine. Its schedule finds the due groups, and its publisher sends their entries.
 //
-// The owners share the release in flight, and a few small types that are safe for concurrent use: capacity, arrivals,
-// unaskedFilter and Census. The Census outlives the terms, and has the only lock.
+// The owners share the release in flight, and a few small types that are safe for concurrent use: capacity, arrivals
+// and Census. The Census outlives the terms, and has the only lock.
 //
 // # The life of an entry
 //

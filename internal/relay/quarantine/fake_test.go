@@ -33,7 +33,6 @@ func (*fakeTerm) Replayed() bool                       { return true }
 func (f *fakeTerm) BeginRelease(int) (uint32, bool)    { return f.tracker.Begin(0, time.Now()), true }
 func (*fakeTerm) EndRelease(uint32, int)               {}
 func (*fakeTerm) NoteStandbyRow(context.Context) error { return nil }
-func (*fakeTerm) Ignore(string)                        {}
 func (f *fakeTerm) StartOver()                         { f.startedOver = true }
 
 // testKeeper is a Keeper with the parts that a test can change for all its owners.

@@ -49,7 +49,6 @@ func New(p Parts) *Keeper {
 	reader := censusReader{env: e, Census: p.Census}
 	room := &capacity{config: p.Options, census: p.Census}
 	arrived := &arrivals{mu: &p.Census.mu}
-	unasked := &unaskedFilter{opt: p.Options, term: p.Term, census: p.Census, blocked: map[string]checkpoint.Group{}}
 	probes := &partitionProbes{env: e, sink: p.Sink, probedAt: map[string]time.Time{}, flowing: map[string]bool{}}
 	inFlight := new(atomic.Pointer[release])
 
@@ -57,13 +56,13 @@ func New(p Parts) *Keeper {
 	k.Index = Index{env: e, sink: p.Sink, translator: p.Translator, polls: p.Polls, arrivals: arrived, tableRead: &p.Census.tableRead}
 	k.Writer = Writer{
 		env: e, term: p.Term, sink: p.Sink, tracker: p.Tracker, translator: p.Translator, polls: p.Polls,
-		census: p.Census, capacity: room, arrivals: arrived, unasked: unasked, inFlight: inFlight,
+		census: p.Census, capacity: room, arrivals: arrived, inFlight: inFlight,
 	}
 	k.Releaser = Releaser{
-		env: e, term: p.Term, sink: p.Sink, polls: p.Polls, on: &k.Writer.on, census: reader, room: room, unasked: unasked,
+		env: e, term: p.Term, sink: p.Sink, polls: p.Polls, on: &k.Writer.on, census: reader, room: room,
 		schedule: schedule{
 			env: e, sink: p.Sink, idleInterval: p.IdleInterval,
-			census: p.Census, unasked: unasked, probes: probes, pauses: map[string]*topicPause{},
+			census: p.Census, probes: probes, pauses: map[string]*topicPause{},
 		},
 		publisher: publisher{env: e, term: p.Term, sink: p.Sink, census: p.Census, probes: probes, inFlight: inFlight},
 	}

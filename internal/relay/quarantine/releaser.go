@@ -32,13 +32,12 @@ const (
 // Releaser empties and unblocks the groups that are due. One goroutine uses it, except for Releases and Acked.
 type Releaser struct {
 	env
-	term    Term
-	sink    Sink
-	polls   bool
-	on      *atomic.Bool // see Writer.On
-	census  censusReader
-	room    *capacity
-	unasked *unaskedFilter
+	term   Term
+	sink   Sink
+	polls  bool
+	on     *atomic.Bool // see Writer.On
+	census censusReader
+	room   *capacity
 
 	schedule  schedule
 	publisher publisher
@@ -284,7 +283,6 @@ func (r *Releaser) unblock(ctx context.Context, groups []checkpoint.Group) error
 			stillBlocked = append(stillBlocked, sink.Group(g))
 		}
 	}
-	r.unasked.forgetGroups(groups)
 	freed := slices.DeleteFunc(slices.Clone(groups), func(g checkpoint.Group) bool { return !r.sink.Free(sink.Group(g), stillBlocked...) })
 	if len(freed) > 0 { // keys are not logged, because they can be personal data
 		r.log.Info("keys unblocked; publishing resumed", zap.String("topic", freed[0].Topic), zap.Int("keys", len(freed)))

@@ -27,7 +27,6 @@ type schedule struct {
 	sink         Sink
 	idleInterval time.Duration
 	census       *Census
-	unasked      *unaskedFilter
 	probes       *partitionProbes
 
 	checkedAt time.Time // when an empty quarantine was last checked for due entries
@@ -56,7 +55,6 @@ func (s *schedule) dueGroups(ctx context.Context) (due []checkpoint.Group, err e
 			due = append(due, checkpoint.Group{Topic: topic, All: true})
 		}
 	}
-	due = s.appendUnasked(due)
 	// Events that wait for a topic are older than those blocked by one of its events.
 	slices.SortStableFunc(due, func(a, b checkpoint.Group) int {
 		switch {
@@ -110,27 +108,6 @@ func (s *schedule) waitingTopics(ctx context.Context, listed []string) []string 
 	}
 	s.page = page
 	return page
-}
-
-// appendUnasked adds the groups with dropped messages whose topic accepts records again. No entry can confirm that,
-// so each topic is tried with a growing backoff.
-func (s *schedule) appendUnasked(due []checkpoint.Group) []checkpoint.Group {
-	usable := make(map[string]bool)
-	for _, g := range s.unasked.blockedGroups() {
-		if slices.ContainsFunc(due, func(d checkpoint.Group) bool { return groupName(d) == groupName(g) }) {
-			continue
-		}
-		if _, known := usable[g.Topic]; !known {
-			usable[g.Topic] = s.mayTry(g.Topic)
-			if usable[g.Topic] {
-				s.noteAttempt(g.Topic, false)
-			}
-		}
-		if usable[g.Topic] {
-			due = append(due, g)
-		}
-	}
-	return due
 }
 
 // topicPause is the backoff for a topic that exists and has refused a release.

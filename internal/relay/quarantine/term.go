@@ -41,8 +41,6 @@ type Term interface {
 	EndRelease(tx uint32, events int)
 	// NoteStandbyRow is called after a write, before its events count as settled.
 	NoteStandbyRow(context.Context) error
-	// Ignore counts a change that is not published.
-	Ignore(reason string)
 
 	// StartOver asks for a new term, because the database has lost a release.
 	StartOver()

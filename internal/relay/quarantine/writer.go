@@ -31,7 +31,6 @@ type Writer struct {
 	polls      bool
 	reuse      sink.Reuse
 	census     *Census
-	unasked    *unaskedFilter
 	inFlight   *atomic.Pointer[release]
 
 	on atomic.Bool
@@ -60,10 +59,7 @@ func (w *Writer) Drain() {
 // Keep stores the events that the sink quarantines: new ones, and those of the release in flight that Kafka has
 // refused again. The events of one key are stored in commit order.
 func (w *Writer) Keep(ctx context.Context, events []sink.Quarantined) error {
-	events = slices.Clone(w.unasked.filter(events))
-	if len(events) == 0 {
-		return nil
-	}
+	events = slices.Clone(events)
 	slices.SortStableFunc(events, func(a, b sink.Quarantined) int { return positionOf(a.Record).Compare(positionOf(b.Record)) })
 	b := &batch{release: w.inFlight.Load(), order: w.snapshot(), entries: make([]checkpoint.Quarantined, 0, len(events))}
 	for i := range events {
