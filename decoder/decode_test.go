@@ -393,7 +393,8 @@ func TestDecodeLong(t *testing.T) {
 		"update, old":    m('U').u32(7).u8('K').tuple("0", null).u8('N').tuple("1", long),
 		"transactional":  encMessage(1, 1, "outbox", long),
 		"by itself":      encMessage(0, 9, "outbox", long),
-		"long prefix":    encMessage(1, 1, long, "x"),
+		"long prefix":    encMessage(1, 1, long+"y", "x"),
+		"longest prefix": encMessage(1, 1, long[:MaxPrefix], "x"),
 		"ends too early": encInsert(7, "1", long)[:100],
 		"unknown form":   m('I').u32(7).u8('N').u16(2).u8('x'),
 	} {
@@ -418,14 +419,14 @@ func TestDecodeLong(t *testing.T) {
 		if c.Long != int64(len(in)) || c.Relation != nil && (string(c.New[0].Data) != "1" || c.New[1].Kind != Unchanged) || len(c.Message.Content) > 0 {
 			t.Errorf("%s: got %+v", name, c)
 		}
-		if name == "long prefix" {
-			continue
+		if want := name == "long prefix"; HasLongPrefix(in) != want || len(c.Message.Prefix) > MaxPrefix != want {
+			t.Errorf("%s: HasLongPrefix = %t, and the prefix has %d bytes", name, HasLongPrefix(in), len(c.Message.Prefix))
 		}
 		if c.Kind != KindUpdate {
 			if err := Complete(c, in); err != nil || c.Long != 0 {
 				t.Errorf("%s: complete: %v", name, err)
 			}
-			if string(c.Message.Content) != string(want.Message.Content) || c.Relation != nil && string(c.New[1].Data) != long {
+			if c.Message.Prefix != want.Message.Prefix || string(c.Message.Content) != string(want.Message.Content) || c.Relation != nil && string(c.New[1].Data) != long {
 				t.Errorf("%s: it is not complete", name)
 			}
 		}

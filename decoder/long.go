@@ -20,6 +20,17 @@ const (
 	keptValues = 1 << 20
 )
 
+// MaxPrefix is the longest prefix of a logical message that is not oversized. DecodeLong keeps one byte more of a longer one.
+const MaxPrefix = 64 << 10
+
+// prefixOffset is where the prefix begins in a logical message, after its type, flags and LSN.
+const prefixOffset = 1 + 1 + 8
+
+// HasLongPrefix reports whether an undecoded message is a logical message whose prefix exceeds MaxPrefix.
+func HasLongPrefix(message []byte) bool {
+	return len(message) > prefixOffset+MaxPrefix && message[0] == 'M' && bytes.IndexByte(message[prefixOffset:], 0) > MaxPrefix
+}
+
 // Ahead says of a message of which only the beginning is there what it is: its kind,
 // relation, transaction and ordinal. It is still to be decoded.
 func (d *Decoder) Ahead(lsn pglogrepl.LSN, beginning []byte) Change {
@@ -85,7 +96,7 @@ func Complete(c *Change, message []byte) error {
 	if err != nil {
 		return err
 	}
-	c.New, c.Message.Content, c.Long = whole.New, whole.Message.Content, 0
+	c.New, c.Message.Prefix, c.Message.Content, c.Long = whole.New, whole.Message.Prefix, whole.Message.Content, 0
 	return nil
 }
 
@@ -114,8 +125,8 @@ func (s *shortener) message() {
 	case 'M':
 		s.copy(1 + 8)
 		for s.err == nil && s.copy(1) != 0 { // the prefix
-			if len(s.out) > keptValue {
-				s.out = append(s.out, 0, 0, 0, 0, 0) // the relay asks for no prefix that is as long
+			if len(s.out) > prefixOffset+MaxPrefix {
+				s.out = append(s.out, 0, 0, 0, 0, 0) // the end of the prefix, and no content
 				return
 			}
 		}

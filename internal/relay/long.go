@@ -76,6 +76,14 @@ func (p *pump) decodeLong(ctx context.Context, msg *slot.Message) (*decoder.Chan
 	return change, err
 }
 
+// cutPrefix returns a whole logical message as a long one, whose beginning ends within its oversized prefix.
+func cutPrefix(msg slot.Message) *slot.Message {
+	msg.Size = int64(len(msg.Data))
+	msg.Rest = bytes.NewReader(msg.Data[decoder.MaxPrefix:])
+	msg.Data = msg.Data[:decoder.MaxPrefix]
+	return &msg
+}
+
 // needsParts reports whether a long message is an event that has yet to be quarantined.
 func (p *pump) needsParts(ctx context.Context, c *decoder.Change, size int64) (bool, error) {
 	t := c.Transaction

@@ -127,6 +127,9 @@ func (p *pump) decode(ctx context.Context, msg *slot.Message) (*decoder.Change, 
 	if msg.Rest != nil {
 		return p.decodeLong(ctx, msg)
 	}
+	if decoder.HasLongPrefix(msg.Data) { // a record would have several copies of it
+		return p.decodeLong(ctx, cutPrefix(*msg))
+	}
 	p.large.beginRow(msg.Data)
 	return p.decoder.Decode(msg.WALStart, msg.Data)
 }

@@ -90,6 +90,30 @@ func TestOversizedMessagesBeyondTheShare(t *testing.T) {
 	r.stop()
 }
 
+// TestOversizedPrefix checks that a message with an oversized prefix is quarantined, and that a retry publishes it whole.
+func TestOversizedPrefix(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
+	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("message"), Partitions: 1})
+	connector, worker := o.connectorFiles(with("topic.prefix", o.prefix, "key.converter", connectJSON, "value.converter", connectJSON))
+	o.withFiles(0, connector, worker, "init")
+	r := o.runDebezium(connector, worker)
+	prefix := strings.Repeat("p", 100_000)
+	o.exec(`select pg_logical_emit_message(true, $1, 'x'), pg_logical_emit_message(true, 'orders', 'x')`, prefix)
+	o.awaitCount("message", 1)
+	o.awaitQuarantined("refused", 1)
+	if reason := query[string](o, `select reason from walpost.quarantine`); reason != sink.RowTooLarge {
+		t.Errorf("the message has the reason %s", reason)
+	}
+	o.withFiles(0, connector, worker, "quarantine", "retry", query[string](o, `select id::text from walpost.quarantine`))
+	o.awaitCount("message", 2)
+	r.stop()
+	if key := o.read("message")[1].Key; !strings.Contains(string(key), prefix) {
+		t.Errorf("the key has only %d bytes", len(key))
+	}
+}
+
 // TestOversizedMessageWithoutQuarantine checks that a relay without walpost's tables stalls at a message that is too
 // large for it, and continues once the prefix is excluded.
 func TestOversizedMessageWithoutQuarantine(t *testing.T) {

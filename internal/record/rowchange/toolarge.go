@@ -40,6 +40,10 @@ func TooLarge(c *decoder.Change, plan route.Plan) *event.Reject {
 			size, memoryFor(size), walpost.Retry).
 			Or("for alternatives, see docs/quarantine.md"),
 	}
+	if len(c.Message.Prefix) > decoder.MaxPrefix {
+		r.Text = fmt.Sprintf("the message has %d bytes, and its prefix exceeds %d", c.Long, decoder.MaxPrefix)
+		r.Fix = problem.If("a consumer needs this message", "have the application write it again with a shorter prefix, and run %q", walpost.Discard)
+	}
 	if c.Long > mostEver {
 		r.Text, r.Fix = fmt.Sprintf("%d bytes exceed the largest supported event size", c.Long), problem.Do("give the event a smaller payload with %q", walpost.Replace).
 			Or("for alternatives, see docs/quarantine.md")
