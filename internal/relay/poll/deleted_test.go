@@ -1,6 +1,7 @@
 package poll_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -45,14 +46,17 @@ func (p *purged) begin() pgx.Tx {
 
 func (p *purged) rollBack() { must.OK(p.t, p.begin().Rollback(p.t.Context())) }
 
-// purge deletes the rows up to a version, and waits until the server has counted them.
-func (p *purged) purge(last int) {
+// purge deletes the rows up to a version.
+func (p *purged) purge(last int) { p.deleteWhere(fmt.Sprint("aggregate_version <= ", last)) }
+
+// deleteWhere deletes the rows that meet a condition, and waits until the server has counted them.
+func (p *purged) deleteWhere(condition string) {
 	count := func() (n int64) {
 		must.OK(p.t, p.db.QueryRow(p.t.Context(), "select pg_stat_get_tuples_deleted('outbox_events'::regclass)").Scan(&n))
 		return n
 	}
 	before, conn := count(), testkit.Connect(p.t, p.dsn)
-	tag, err := conn.Exec(p.t.Context(), "delete from outbox_events where aggregate_version <= $1", last)
+	tag, err := conn.Exec(p.t.Context(), "delete from outbox_events where "+condition)
 	must.OK(p.t, err)
 	must.OK(p.t, conn.Close(p.t.Context()))
 	testkit.Await(p.t, "the count of deleted rows", func() bool { return count() == before+tag.RowsAffected() })
@@ -82,6 +86,9 @@ func TestDeletedRows(t *testing.T) {
 	steps := func(list ...func(*purged)) []func(*purged) { return list }
 	insert := func(rows int) func(*purged) { return func(p *purged) { p.insert(rows) } }
 	purge := func(last int) func(*purged) { return func(p *purged) { p.purge(last) } }
+	spare := func(version int) func(*purged) {
+		return func(p *purged) { p.deleteWhere(fmt.Sprint("aggregate_version <> ", version)) }
+	}
 	run := func(sql string) func(*purged) { return func(p *purged) { testkit.ExecOn(p.t, p.db, sql) } }
 	truncate := run("alter table outbox_events disable trigger user; truncate outbox_events") // an application's own table has no such guard
 	crash := func(p *purged) { p.session.Abort() }
@@ -99,6 +106,9 @@ func TestDeletedRows(t *testing.T) {
 		"truncate while running": {1, steps(insert(2), truncate)},
 		"truncate during a stop": {1, steps(stop, insert(2), truncate, insert(1), start)},
 		"a second truncate":      {1, steps(truncate, publish, stop, insert(2), truncate, start)},
+		"a spared row":           {1, steps(insert(2), spare(2))},
+		"a spared row, stopped":  {1, steps(stop, insert(2), spare(2), insert(1), start)},
+		"a spared row, busy":     {1, steps(insert(2), confirm, confirm, stop, insert(2), spare(4), start)},
 		"beside an open transaction": {1, steps(func(p *purged) {
 			p.insert(2)
 			tx := p.begin()
@@ -115,6 +125,8 @@ func TestDeletedRows(t *testing.T) {
 		"rollback, then a purge":         {0, steps(rollBack, publish, purge(all))},
 		"the same, and then a crash":     {0, steps(rollBack, publish, purge(all), publish, crash, start)},
 		"both, and a published row left": {0, steps(rollBack, purge(2))},
+		"both during a stop":             {0, steps(rollBack, publish, stop, rollBack, purge(2), start)},
+		"both, with an unconfirmed row":  {0, steps(rollBack, insert(1), receive, stop, rollBack, purge(2), start)},
 		"truncate of published rows":     {0, steps(truncate, publish, insert(2))},
 		"truncate, then a rollback":      {0, steps(truncate, publish, stop, rollBack, start)},
 		"rollback and a rewrite":         {0, steps(rollBack, run("vacuum full outbox_events"))},

@@ -34,6 +34,7 @@ type Tally struct {
 	Number  int64 // the sequence numbers up to this one are accounted for
 	Deleted int64 // the count of rows that others had deleted by then
 	Files   int64 // a sum over the table's files then, which TRUNCATE changes
+	LastRow int64 // the highest number of a row that was read; 0: unknown
 }
 
 // Edge is a snapshot and the server's time when it was taken.
@@ -107,7 +108,7 @@ func (r *Row) updateSQL(tally *Tally, leaseUntil, condition string) string {
 		positions = append(positions, w.Start.Position)
 	}
 	if tally != nil {
-		positions = append(positions, tally.Number, tally.Deleted, tally.Files)
+		positions = append(positions, tally.Number, tally.Deleted, tally.Files, tally.LastRow)
 	}
 	if len(r.Entries) > 0 {
 		keys = Digests(r.Entries)
@@ -130,8 +131,8 @@ func (c *Cursor) load(result pgx.Row) error {
 		c.Windows = append(c.Windows, Window{Edge{end, times[i]}, position.Map{Key: keys[i], Position: positions[i]}})
 	}
 	if rest := positions[len(ends):]; len(rest) >= 2 {
-		rest = append(rest, 0) // a stored tally may lack Files
-		c.Tally.Store(&Tally{Number: rest[0], Deleted: rest[1], Files: rest[2]})
+		rest = append(rest, 0, 0) // a stored tally may lack Files and LastRow
+		c.Tally.Store(&Tally{Number: rest[0], Deleted: rest[1], Files: rest[2], LastRow: rest[3]})
 	}
 	for i, number := range numbers {
 		c.Entries = append(c.Entries, Entry{Number: number})

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// publishedLeftSQL reports whether the table has a row that the reader has passed.
-	publishedLeftSQL = `select coalesce(min({number}) <= {high}, false) from {table}`
+	// publishedLeftSQL reports whether the last published row is left. If its number is unknown, any published row counts.
+	publishedLeftSQL = `select coalesce(min({number}) <= {high}, false) from {table} where {number} >= {row}`
 	unreadSQL        = `select count(*) from {table} where {number} > {base} and {number} <= {last}
    and ({number} > {high} or not pg_visible_in_snapshot(tx, {read}))`
 	// filesSQL returns a number that changes when the table or a partition is truncated or rewritten, but not when a
@@ -28,12 +28,13 @@ select coalesce(sum((select relfilenode::bigint from pg_class where oid = relid 
 
 // deletionWatch notices rows that were deleted before the reader saw them. It takes three signs between two checks:
 // the sequence gave numbers that no row has or can still get, others than walpost have deleted rows or truncated the table,
-// and no published row is left. A rollback explains the first, and a purge by age the second while older rows remain.
+// and the last published row is deleted. A rollback explains the first, and a purge by age the second while that row remains.
 type deletionWatch struct {
 	checkedAt time.Time
 	known     bool  // base and deleted are set
 	base      int64 // the numbers up to this one are accounted for
 	high      int64 // the highest number that was read, or base
+	lastRow   int64 // the highest number that was read; 0: unknown
 	seen      int64 // the rows above base that were read
 	deleted   int64 // the count of deleted rows that belongs to base
 	files     int64 // the result of filesSQL that belongs to base
@@ -59,6 +60,9 @@ func (d *deletionWatch) resume(tally *cursor.Tally, published int64) {
 		d.deleted = tally.Deleted
 		d.files = tally.Files
 		d.accountFor(max(tally.Number, published))
+		if tally.LastRow <= d.high { // a higher row was read, but not published
+			d.lastRow = tally.LastRow
+		}
 	}
 }
 
@@ -68,9 +72,9 @@ func (d *deletionWatch) tally() *cursor.Tally {
 	case !d.known:
 		return nil
 	case d.suspect != nil:
-		return &cursor.Tally{Number: d.base, Deleted: d.deleted, Files: d.files}
+		return &cursor.Tally{Number: d.base, Deleted: d.deleted, Files: d.files, LastRow: d.lastRow}
 	}
-	return &cursor.Tally{Number: d.high, Deleted: d.deleted, Files: d.files}
+	return &cursor.Tally{Number: d.high, Deleted: d.deleted, Files: d.files, LastRow: d.lastRow}
 }
 
 // accountFor excludes the numbers up to last from later checks.
@@ -91,6 +95,16 @@ func (d *deletionWatch) noteRead(number int64) {
 		d.seen++
 	}
 	d.high = max(d.high, number)
+	d.lastRow = max(d.lastRow, number)
+}
+
+// noteLastRow passes the last row's number to the cursor's next write. A busy reader rarely stores a whole tally.
+func (r *Reader) noteLastRow() {
+	if stored := r.Cursor.Tally.Load(); stored != nil {
+		next := *stored
+		next.LastRow = r.deletions.lastRow
+		r.Cursor.Tally.Store(&next)
+	}
 }
 
 // watchDeletions runs the check if it is due. A failure never stops the stream, unless it has broken the connection.
@@ -132,7 +146,7 @@ func (r *Reader) checkDeletions(ctx context.Context, conn *pgx.Conn) error {
 	emptied := false
 	if d.suspect == nil && last-d.base > d.seen {
 		var left bool
-		if err := conn.QueryRow(ctx, r.table.SQL(publishedLeftSQL, scan.Args{"high": d.high})).Scan(&left); err != nil {
+		if err := conn.QueryRow(ctx, r.table.SQL(publishedLeftSQL, scan.Args{"row": d.lastRow, "high": d.high})).Scan(&left); err != nil {
 			return pg.Describe(err)
 		}
 		emptied = !left

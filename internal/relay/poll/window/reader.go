@@ -221,6 +221,7 @@ func (r *Reader) page() scan.Page {
 		w.nextNumber = row.Number + 1
 		r.next = row.Position + 1
 	}
+	r.noteLastRow()
 	return scan.Page{Rows: rows}
 }
 
