@@ -40,12 +40,13 @@ select c.oid, n.nspname, c.relname, y.xmin::text, coalesce(toast.xmin = y.xmin, 
        array(select relid::oid::bigint from pg_partition_ancestors(c.oid::regclass) where relid <> c.oid),
        n.xmin::text, hashtextextended(concat_ws(' ', n.nspowner, n.nspacl), 0), c.others,
        c.relowner, ` + ownerWrittenSQL("pg_class", "c.oid") + `,
-       array(select atttypid from pg_attribute where attrelid = c.oid and attnum > 0 order by attnum), ` + rewriteSQL("c", "c.oid") + `
+       array(select atttypid from pg_attribute where attrelid = c.oid and attnum > 0 order by attnum), rewrite.later, rewrite.filled
   from (select c.oid, c.relname, c.relnamespace, c.reltype, c.reltoastrelid, c.relowner,
                (coalesce(sum(hash) over (partition by c.relname), 0) - coalesce(hash, 0))::bigint as others
           from (select oid, max(hash) as hash from (select oid, hash from twin union all select unnest($1::oid[]), null) u group by oid) h
           join pg_class c using (oid)) c
   join pg_namespace n on n.oid = c.relnamespace join pg_type y on y.oid = c.reltype left join pg_class toast on toast.oid = c.reltoastrelid
+  ` + rewriteSQL("c", "c.oid") + `
  where c.oid = any ($1::oid[])`
 
 // readAltered reads what shows later that the tables were altered. unchanged is false if one of them was renamed or dropped
@@ -67,14 +68,14 @@ func addAlteredQuery(b *pg.Batch, tables tableSet, unchanged *bool) {
 	*unchanged = len(tables) == 0
 	b.Add(alteredSQL, []any{tables.oids()}, []any{
 		&now.OID, &now.Schema, &now.Name, &now.Named, &now.Reowned, &now.Toast, &now.Made, &now.Above, &now.Schemas.Written, &now.Schemas.Rights, &now.Schemas.Others,
-		&now.Owner.Role, &now.Owner.Written, &now.Types, &rewrite.LaterColumns,
+		&now.Owner.Role, &now.Owner.Written, &now.Types, &rewrite.LaterColumns, &rewrite.FilledColumns,
 	}, func() error {
 		t := tables[now.OID]
 		t.Named, t.Reowned, t.Toast, t.Made, t.Above, t.Schemas = now.Named, now.Reowned, now.Toast, now.Made, slices.Clone(now.Above), now.Schemas
 		t.Owner = now.Owner
 		t.Types = slices.Clone(now.Types)
 		if rewrite.LaterColumns != nil {
-			t.Suspect = []Rewrite{{LaterColumns: slices.Clone(rewrite.LaterColumns)}}
+			t.Suspect = []Rewrite{{LaterColumns: slices.Clone(rewrite.LaterColumns), FilledColumns: slices.Clone(rewrite.FilledColumns)}}
 		}
 		if t.Table == now.Table {
 			same++

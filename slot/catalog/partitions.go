@@ -14,14 +14,14 @@ import (
 // The TOAST table of a partition is created with it, and again when ALTER TABLE rewrites the partition.
 var partitionsSQL = `
 select root, n.nspname, c.relname, c.relkind = 'f', c.relpersistence <> 'p', pn.nspname, p.relname, pg_get_expr(c.relpartbound, 0),
-       coalesce(toast.xmin <> own.xmin, false),
-       ` + rewriteSQL("c", "root") + `,
+       coalesce(toast.xmin <> own.xmin, false), rewrite.later, rewrite.filled,
        c.oid::bigint, c.reltoastrelid::bigint
   from unnest($1::oid[]) root cross join lateral ` + pg.Partitions("root") + ` t
   join pg_class c on c.oid = t.relid join pg_namespace n on n.oid = c.relnamespace
   join pg_class p on p.oid = t.parentrelid join pg_namespace pn on pn.oid = p.relnamespace
   join pg_attribute own on own.attrelid = c.oid and own.attnum = -1
   left join pg_attribute toast on toast.attrelid = c.reltoastrelid and toast.attnum = -1
+  ` + rewriteSQL("c", "root") + `
  where c.relkind <> 'p' order by 2, 3`
 
 // checkPartitions refuses a partition whose rows never reach the WAL, and notes which ones may have been such.
@@ -42,12 +42,12 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 		Parent            Table
 		Bound             string
 		Rewritten         bool
-		LaterColumns      []int16
+		Later, Filled     []int16
 		OID, Toast        int64
 	}
 	rows, _ := conn.Query(ctx, partitionsSQL, roots)
 	partitions, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (p partition, err error) {
-		return p, row.Scan(&p.Root, &p.Schema, &p.Name, &p.Foreign, &p.Unlogged, &p.Parent.Schema, &p.Parent.Name, &p.Bound, &p.Rewritten, &p.LaterColumns, &p.OID, &p.Toast)
+		return p, row.Scan(&p.Root, &p.Schema, &p.Name, &p.Foreign, &p.Unlogged, &p.Parent.Schema, &p.Parent.Name, &p.Bound, &p.Rewritten, &p.Later, &p.Filled, &p.OID, &p.Toast)
 	})
 	if err != nil {
 		return Describe("look up the partitions of the outbox", err)
@@ -74,8 +74,8 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 		case p.Rewritten:
 			entry := stored.NewRewrittenPartition(p.OID, p.Toast, p.String())
 			t.Rewritten = append(t.Rewritten, entry)
-			if p.LaterColumns != nil {
-				t.Suspect = append(t.Suspect, Rewrite{Partition: entry, LaterColumns: p.LaterColumns})
+			if p.Later != nil {
+				t.Suspect = append(t.Suspect, Rewrite{Partition: entry, LaterColumns: p.Later, FilledColumns: p.Filled})
 			}
 		}
 	}
