@@ -86,7 +86,8 @@ given as (select unnest(@topics::text[]) as topic, unnest(@partitions::integer[]
                  {{if exact}}, unnest(@write_offsets::bigint[]) as write_offset, unnest(@write_producers::bigint[]) as producer{{end}}),
 forgotten as (
   delete from walpost.checkpoint_offset o using saved
-   where o.slot = saved.slot
+   -- The first condition spares an ordinary save the scan, which would visit every row version that a long snapshot retains.
+   where (@fresh::boolean or cardinality(@foreign_topics::text[]) > 0) and o.slot = saved.slot
      and (@fresh::boolean and not exists (select from given g where g.topic = o.topic and g.partition = o.partition)
        or (o.topic, o.partition) in (select * from unnest(@foreign_topics::text[], @foreign_partitions::integer[])))),
 kept as (
