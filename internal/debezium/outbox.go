@@ -191,6 +191,11 @@ func (c *connector) TopicsOfRows(ctx context.Context, defs []*catalog.Definition
 	return t.Named(ctx, defs)
 }
 
+// PublishedOlder counts an empty snapshot as published.
 func (c *connector) PublishedOlder(ctx context.Context, conn *pgx.Conn) (published, known bool, why string) {
-	return c.opt.PublishedOlder(ctx, conn)
+	published, known, why = c.opt.PublishedOlder(ctx, conn)
+	if !published && start.IsSnapshotEmpty(ctx, conn, c.opt.Spec, c.opt.Tables) {
+		return true, true, "the snapshot's tables have no rows"
+	}
+	return published, known, why
 }

@@ -67,6 +67,18 @@ func MayHaveOlderRows(ctx context.Context, conn *pgx.Conn, name, publication str
 	return false, described
 }
 
+// AreEmpty reports whether the role can see that the tables have no rows. It is false if they are locked, unreadable or too
+// large to read briefly.
+func AreEmpty(ctx context.Context, conn *pgx.Conn, tables []Table) bool {
+	scans, empty, err := scansOfUsedTables(ctx, conn, tables)
+	if len(scans) > 0 {
+		err = briefly(ctx, conn, func() error {
+			return conn.QueryRow(ctx, "select not exists ("+strings.Join(scans, " union all ")+")").Scan(&empty)
+		})
+	}
+	return empty && err == nil
+}
+
 // scansOfUsedTables returns a query of xmin for each table that may have had a row. known is false if one is unreadable.
 func scansOfUsedTables(ctx context.Context, conn *pgx.Conn, tables []Table) (scans []string, known bool, err error) {
 	names := make([]string, len(tables))

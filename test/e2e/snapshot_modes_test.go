@@ -83,6 +83,18 @@ func TestSnapshotModes(t *testing.T) {
 		r.stop()
 		o.noRepeats("order", 110)
 	})
+	t.Run("initial on a slot of an empty outbox", func(t *testing.T) {
+		t.Parallel()
+		o := connectorOutbox(t, 0)
+		o.exec(`select pg_create_logical_replication_slot($1, 'pgoutput')`, o.slot)
+		o.debeziumRows(1, 10, 97)
+		o.exec(`delete from out`)
+		r := start(o, "initial")()
+		r.awaitStream()
+		o.awaitConfirmed()
+		r.stop()
+		o.noRepeats("order", 10)
+	})
 	for _, mode := range []string{"no_data", "initial"} {
 		t.Run(mode+" and the slot is gone", func(t *testing.T) {
 			t.Parallel()

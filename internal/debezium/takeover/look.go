@@ -236,7 +236,7 @@ func (p *Plan) lookAtStored(ctx context.Context, conn *pgx.Conn, opt *Options) e
 	switch {
 	case p.Protection.Snapshot == checkpoint.SnapshotBegun:
 		p.lookAtRows("walpost was stopped during its snapshot of the rows that predate the slot", opt.Snapshot)
-	case !published && !p.settled(o):
+	case !published && !p.settled(o) && !start.IsSnapshotEmpty(ctx, conn, opt.Spec, nil):
 		p.lookAtRows(why, opt.Snapshot)
 	case stored.State == StateUnknown && stored.Place != "" && o == nil:
 		p.find(LevelNote, "Debezium's stored position was not compared with the slot: "+stored.Text, nil)
