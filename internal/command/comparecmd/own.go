@@ -157,7 +157,7 @@ func (c *ownRelay) checkOutbox(ctx context.Context) (defs []*catalog.Definition,
 		}
 		defs = append(defs, def)
 	}
-	if err := tablecheck.CheckUnsentIndexes(ctx, c.Conn, c.Config, selected.Candidates); err != nil {
+	if err := tablecheck.CheckFirstUse(ctx, c.Conn, c.Config, selected.Candidates); err != nil {
 		return nil, err
 	}
 	if _, err := slot.CheckServer(ctx, c.Conn); err != nil {

@@ -34,6 +34,9 @@ func CheckTables(ctx context.Context, a *command.App, cfg *config.Config) error 
 			}
 		}
 		if s.Connector == nil { // a connector maps the columns itself
+			if err := tablecheck.CheckGenerated(ctx, s.Conn, cfg, opt.Tables); err != nil {
+				return err
+			}
 			warnAll(s.App, tablecheck.Warnings(ctx, s.Conn, s.Config, opt.Tables))
 		}
 		return nil

@@ -39,7 +39,7 @@ func (c ownChecks) checkColumns(ctx context.Context) (result diagnosis.CheckOutc
 		err = tablecheck.CheckSnapshotConditions(ctx, c.conn, c.cfg, c.tables)
 	}
 	if err == nil {
-		err = tablecheck.CheckUnsentIndexes(ctx, c.conn, c.cfg, c.tables)
+		err = tablecheck.CheckFirstUse(ctx, c.conn, c.cfg, c.tables)
 	}
 	if result = outcome(err); err == nil {
 		result.Warn(tablecheck.Warnings(ctx, c.conn, c.cfg, c.tables)...)

@@ -11,15 +11,17 @@ import (
 )
 
 // partialIndexesSQL lists the partial unique indexes of some tables and their partitions, with the columns of their
-// predicates. It locks no table.
+// predicates. It omits an index that contains a full unique key, because that refuses no further row. It locks no table.
 const partialIndexesSQL = `
 with recursive tree (place, relid) as (
   select place - 1, relid from unnest($1::oid[]) with ordinality given (relid, place)
   union all select place, inhrelid from tree join pg_inherits on inhparent = relid)
 select place, format('%s.%I', c.relnamespace::regnamespace, c.relname), indpred::text like '{NULLTEST %:nulltesttype 1 %',
        array(select attname::text from pg_attribute where attrelid = indrelid and indpred::text like '%:varattno ' || attnum || ' %')
-  from tree join pg_index on indrelid = relid join pg_class c on c.oid = indexrelid
+  from tree join pg_index i on indrelid = relid join pg_class c on c.oid = indexrelid
  where indisunique and indpred is not null and not c.relispartition
+   and not exists (select from pg_index k where k.indrelid = i.indrelid and k.indisunique and k.indisvalid and k.indpred is null and k.indexprs is null
+                      and (k.indkey::int2[])[0:k.indnkeyatts - 1] <@ (i.indkey::int2[])[0:i.indnkeyatts - 1])
  order by 1, 2`
 
 // UnsentIndex is a unique index whose predicate uses a column with a relay's state. It admits one unsent row for each

@@ -93,24 +93,6 @@ func CheckDefinition(def *catalog.Definition, fits func(*decoder.Relation) error
 	return err
 }
 
-// CheckOptional refuses a table with an unpublished generated column that its mapping does not require, but would send.
-// A column that the table's entry ignores is left out on purpose.
-func CheckOptional(cfg *config.Config, def *catalog.Definition, publication string) error {
-	if len(def.Generated) == 0 {
-		return nil
-	}
-	plan := PlanOf(cfg, def)
-	entry, _ := cfg.Postgres.Table(def.Schema, def.Name)
-	for i, column := range def.Generated {
-		if plan != nil && plan.Uses(len(def.Columns)+i) && !slices.Contains(entry.Ignore, column.Name) {
-			refusal := mapping.Generated(def.Table, column.Name, publication)
-			refusal.HintText += fmt.Sprintf("; or, to publish events without it, add ignore: [%s] to the table in postgres.tables", config.YAMLText(column.Name))
-			return refusal
-		}
-	}
-	return nil
-}
-
 // PlanOf compiles a configured table, including its generated columns. It returns nil on failure, which other
 // checks explain.
 func PlanOf(cfg *config.Config, def *catalog.Definition) *event.Plan {

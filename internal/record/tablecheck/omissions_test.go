@@ -3,9 +3,11 @@ package tablecheck
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/testkit"
@@ -35,9 +37,15 @@ func TestUnsentIndexes(t *testing.T) {
 		{index: "unique index on %s (aggregateid, status) where type = 'Placed'"},
 		{index: "unique index on %s (aggregateid) where order_status = 'PAID'"},
 		{index: "unique index on %s (aggregateid) where sent_at is not null"},
+		{index: "unique index on %s (id) where sent_at is null"},
+		{index: "unique index on %s (aggregateid, id) where sent_at is null"},
+		{index: "unique index on %s (aggregateid) include (id) where sent_at is null", refused: true},
+		{index: "unique index on %s (type) where sent_at is null", refused: true},
+		{index: "unique index on %s (lower(type)) where sent_at is null", refused: true},
 	} {
 		table := catalog.Table{Schema: "public", Name: fmt.Sprint("t", i)}
-		testkit.Exec(t, dsn, "create table "+table.Name+" ("+usualColumns+", aggregate_version int, sent_at timestamptz, status text, order_status text, processed bool)",
+		testkit.Exec(t, dsn, "create table "+table.Name+" ("+usualColumns+", aggregate_version int, sent_at timestamptz, status text, order_status text, processed bool, "+
+			"primary key (id) include (status), unique (type, aggregate_version))", "create unique index on "+table.Name+" (md5(payload::text))",
 			"create "+fmt.Sprintf(c.index, table.Name))
 		cfg := &config.Config{Source: c.source, Postgres: config.Postgres{Slot: slotName, MarkColumn: c.marks}}
 		if err := CheckUnsentIndexes(t.Context(), conn, cfg, []catalog.Table{table}); errors.Is(err, catalog.ErrTable) != c.refused {
@@ -63,6 +71,11 @@ func TestGeneratedOptionalColumns(t *testing.T) {
 	server := testkit.Postgres(t, 18)
 	dsn := server.NewDB(t)
 	conn := testkit.Connect(t, dsn)
+	testkit.Exec(t, dsn, append([]string{"create schema walpost"}, checkpoint.Statements()...)...)
+	store := checkpoint.NewStore(conn.Config(), "used", "walpost/test")
+	defer store.Close(t.Context())
+	_, err := store.Claim(t.Context(), checkpoint.Checkpoint{SystemID: "7000"}, "relay")
+	must.OK(t, err)
 	for i, c := range []struct {
 		column             string
 		ignored, published bool
@@ -85,9 +98,16 @@ func TestGeneratedOptionalColumns(t *testing.T) {
 		}
 		def, err := catalog.FindTable(t.Context(), conn, catalog.Table{Schema: table.Schema, Name: table.Name})
 		must.OK(t, err)
-		cfg := &config.Config{Topic: "events", Postgres: config.Postgres{Tables: []config.Table{table}}}
-		if err := tables.Own(cfg).CheckTable(def); (err != nil) != c.refused {
-			t.Errorf("%+v: %v", c, err)
+		for _, slot := range []string{"unused", "used"} {
+			cfg := &config.Config{Topic: "events", Postgres: config.Postgres{Slot: slot, Tables: []config.Table{table}}}
+			must.OK(t, tables.Own(cfg).CheckTable(def))
+			if err := CheckFirstUse(t.Context(), conn, cfg, []catalog.Table{def.Table}); errors.Is(err, catalog.ErrTable) != (c.refused && slot == "unused") {
+				t.Errorf("%+v, %s: %v", c, slot, err)
+			}
+			warned := slices.ContainsFunc(Notes(cfg, def), func(note *catalog.Error) bool { return strings.Contains(note.HintText, "publish_generated_columns") })
+			if warned != c.refused {
+				t.Errorf("%+v, %s: warned = %t", c, slot, warned)
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package tablecheck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -34,6 +35,11 @@ func CheckUnsentIndexes(ctx context.Context, conn *pgx.Conn, cfg *config.Config,
 		return found[0]
 	}
 	return nil
+}
+
+// CheckFirstUse returns what is refused only in a new installation.
+func CheckFirstUse(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) error {
+	return cmp.Or(CheckGenerated(ctx, conn, cfg, tables), CheckUnsentIndexes(ctx, conn, cfg, tables))
 }
 
 // lacksSource reports whether the slot or cursor is known not to exist.

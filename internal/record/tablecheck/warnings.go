@@ -18,6 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
@@ -46,18 +47,25 @@ func uniquenessOf(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, 
 	return list[0], nil
 }
 
-// IDWarnings returns a warning for each table whose event ids have no unique index. It suits a connector, for which
-// MappingWarnings does not run.
+// IDWarnings returns a warning for each table whose event ids have no unique index, or can recur. It suits a connector,
+// for which MappingWarnings does not run.
 func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (list []*catalog.Error) {
 	byName, err := outbox.IDsOf(ctx, conn)
 	if err != nil || outbox.NoID {
 		return nil
 	}
 	for _, table := range outbox.Adopted() {
-		if ids, exists := byName[table]; exists && !ids.Indexed {
+		switch ids, exists := byName[table]; {
+		case !exists:
+		case !ids.Indexed:
 			list = append(list, &catalog.Error{
 				Kind: catalog.ErrTable, Text: fmt.Sprintf("the event id of table %s has no unique index: %s", table, copiesAreSent),
 				HintText: "if each event has its own id, create a unique index on that column and any partition key",
+			})
+		case ids.Kind() == sink.ReusedIDs:
+			list = append(list, &catalog.Error{
+				Kind: catalog.ErrTable, Text: fmt.Sprintf("the event id of table %s is also the key, and can recur once its row is deleted: %s", table, copiesAreSent),
+				HintText: "if each event has its own random UUID, give that column the default gen_random_uuid(), and the table a timestamptz column that defaults to now()",
 			})
 		}
 	}
@@ -199,12 +207,17 @@ func meantHeader(name string) string {
 
 // Notes returns what the records of a configured table lack.
 func Notes(cfg *config.Config, def *catalog.Definition) []*catalog.Error {
-	published := *def
-	published.Generated = nil
-	plan := rows.PlanOf(cfg, &published)
+	plan := publishedPlan(cfg, def)
 	entry, ok := cfg.Postgres.Table(def.Schema, def.Name)
 	if plan == nil || !ok {
 		return nil
 	}
-	return append(mapping.Notes(entry, def, plan, cfg.Postgres.MarkColumn), headerNotes(cfg, entry, plan)...)
+	return slices.Concat(mapping.Notes(entry, def, plan, cfg.Postgres.MarkColumn), headerNotes(cfg, entry, plan), generatedNotes(cfg, def))
+}
+
+// publishedPlan is rows.PlanOf without the generated columns that PostgreSQL does not publish.
+func publishedPlan(cfg *config.Config, def *catalog.Definition) *event.Plan {
+	published := *def
+	published.Generated = nil
+	return rows.PlanOf(cfg, &published)
 }

@@ -140,11 +140,7 @@ func (o *Outbox) PlanningTranslator(ctx context.Context, conn *pgx.Conn) (route.
 
 // CheckTable is Fits for a table in the catalog.
 func (o *Outbox) CheckTable(def *catalog.Definition) error {
-	err := rows.CheckDefinition(def, o.Fits, o.Publication)
-	if own, ok := o.Mapping.(*ownMapping); ok && err == nil { // a connector sends only the columns that it names
-		return rows.CheckOptional(own.cfg, def, o.Publication)
-	}
-	return err
+	return rows.CheckDefinition(def, o.Fits, o.Publication)
 }
 
 // BeginsWithSnapshot reports whether a relay's first start publishes the existing rows.

@@ -54,7 +54,7 @@ func (r *Reader) String() string {
 type Group struct {
 	Own    Reader
 	Known  bool      // Own has a checkpoint
-	Alone  bool      // the database has no other checkpoint, and Own was not read
+	Alone  bool      // the database has no other checkpoint, and Own has only its name and Used
 	Others []*Reader // the one that saved last comes first
 }
 
@@ -94,9 +94,10 @@ func (g *Group) Flags(r *Reader) string {
 	return flags
 }
 
-// surveySQL checks that there is no other checkpoint, and whether the role can read cursors.
+// surveySQL checks that there is no other checkpoint, whether a relay has claimed this one, and whether the role can read cursors.
 const surveySQL = `
-select not exists (select from walpost.checkpoint where slot <> $1), coalesce(has_table_privilege(to_regclass('walpost.poll_cursor'), 'select'), false)`
+select not exists (select from walpost.checkpoint where slot <> $1), exists (select from walpost.checkpoint where slot = $1 and epoch > 0),
+       coalesce(has_table_privilege(to_regclass('walpost.poll_cursor'), 'select'), false)`
 
 // cursorsSQL lists the cursors without marks of some tables, the leased cursors, and the cursors with marks.
 const cursorsSQL = `
@@ -143,7 +144,7 @@ func Find(ctx context.Context, conn *pgx.Conn, name, routing string, tables []ca
 
 func (g *Group) read(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) error {
 	var polled bool
-	if err := conn.QueryRow(ctx, surveySQL, g.Own.Name).Scan(&g.Alone, &polled); err != nil || g.Alone {
+	if err := conn.QueryRow(ctx, surveySQL, g.Own.Name).Scan(&g.Alone, &g.Own.Used, &polled); err != nil || g.Alone {
 		return err
 	}
 	oids, names, err := catalog.Identify(ctx, conn, tables)

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/source/readers"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot/catalog"
@@ -32,7 +33,7 @@ func (c *Checks) Locate(ctx context.Context) error {
 }
 
 // checkPredecessors checks that no other slot has older events in quarantine, before the relay can create a slot
-// or publish anything. A check that fails does not stop delivery (I10).
+// or publish anything. The first relay of a slot also checks for generated columns. A check that fails does not stop delivery (I10).
 func (c *Checks) checkPredecessors(ctx context.Context) error {
 	if err := c.resolvePatterns(ctx); err != nil || c.predecessorsChecked || c.ReadOnly {
 		return err
@@ -48,9 +49,11 @@ func (c *Checks) checkPredecessors(ctx context.Context) error {
 	if c.Outbox.Template == "" {
 		topic = ""
 	}
+	used := false
 	err = pg.WithTimeout(ctx, conn, 2*time.Second, func() error {
 		g, err := readers.Find(ctx, conn, c.Config.Postgres.Slot, "", c.Outbox.Adopted())
 		c.onlyReader = err == nil && len(g.Others) == 0
+		used = g.Own.Used
 		if g.Alone {
 			return nil
 		}
@@ -61,6 +64,11 @@ func (c *Checks) checkPredecessors(ctx context.Context) error {
 	}
 	if err != nil {
 		c.Log.Debug("cannot determine whether another slot has quarantined events", zap.Error(err))
+	}
+	if !used && !c.Outbox.Connector { // a connector sends only the columns that it names
+		if err := tablecheck.CheckGenerated(ctx, conn, c.Config, c.Outbox.Adopted()); err != nil {
+			return err
+		}
 	}
 	c.predecessorsChecked = !conn.IsClosed()
 	return nil
