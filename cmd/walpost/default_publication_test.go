@@ -44,7 +44,8 @@ func TestDefaultPublication(t *testing.T) {
 				beforeSlot, _, _ := strings.Cut(walpost("init", "--print").stdout, "\ncommit;\n")
 				testkit.ExecOn(t, db, beforeSlot+"\ncommit")
 			}
-			if got := walpost("init"); got.code != 0 {
+			created := !c.existing && !c.script
+			if got := walpost("init"); got.code != 0 || strings.Contains(got.stderr, "publication.name="+want) != created {
 				t.Fatalf("init: %+v", got)
 			}
 			var all string

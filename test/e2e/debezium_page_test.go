@@ -101,7 +101,7 @@ func newMigration(t *testing.T, version string, dropOnStop bool) *migration {
 	must.OK(t, os.Symlink(binary(t, false), filepath.Join(dir, "walpost")))
 	m.env = []string{
 		"DIR=" + dir, "PATH=" + dir + ":" + os.Getenv("PATH"),
-		"CONNECT=" + connect.URL(), "NAME=outbox", "SLOT=" + o.slot, "OWNER_DSN=" + o.asRole("shop").dsn,
+		"CONNECT=" + connect.URL(), "NAME=outbox", "SLOT=" + o.slot, "PUBLICATION=" + o.slot, "OWNER_DSN=" + o.asRole("shop").dsn,
 		fmt.Sprintf("DSN=host=%s port=%s dbname=postgres user=connector", keys["database.hostname"], keys["database.port"]),
 		"WALPOST_DEBEZIUM_VERSION=" + version, "WALPOST_ADMIN_LISTEN=127.0.0.1:0", "WALPOST_LOG_FORMAT=json",
 	}

@@ -51,7 +51,7 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	if err := refuseNeedlessSlot(ctx, a, cfg); err != nil {
 		return nil, err
 	}
-	if err := a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error { return refuseUnsentIndex(ctx, s, opt.Tables) }); err != nil {
+	if err := a.Run(ctx, cfg, inspectSpec, func(s *command.Session) error { return refuseFirstUse(ctx, s, opt.Tables) }); err != nil {
 		return nil, err
 	}
 	if err := refuseOmittingSnapshot(ctx, a, cfg, opt); err != nil {
@@ -110,7 +110,7 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 		} else {
 			warnOfNarrowing(ctx, s)
 			warnAll(s.App, tablecheck.UnsentIndexWarnings(ctx, s.Conn, s.Config, opt.Tables))
-			noteInsertsOnly(ctx, s, result)
+			noteNewPublication(ctx, s, result)
 			result.Older = 0 // Debezium has published them, or run takes its snapshot
 		}
 		result.Undecided = opt.OlderRows == setup.Ask && !opt.Switches && awaitsFirstDecision(ctx, s) ||
@@ -120,12 +120,12 @@ func initialize(ctx context.Context, a *command.App, cfg *config.Config, opt set
 	return result, nil
 }
 
-// refuseUnsentIndex is tablecheck.CheckUnsentIndexes, except for a connector, which only gets a warning.
-func refuseUnsentIndex(ctx context.Context, s *command.Session, tables []catalog.Table) error {
+// refuseFirstUse is tablecheck.CheckFirstUse, except for a connector, which only gets a warning.
+func refuseFirstUse(ctx context.Context, s *command.Session, tables []catalog.Table) error {
 	if s.Connector != nil || pg.CheckSchemaOwners(ctx, s.Conn.PgConn()) != nil { // the set-up refuses the tables of another role
 		return nil
 	}
-	return tablecheck.CheckUnsentIndexes(ctx, s.Conn, s.Config, tables)
+	return tablecheck.CheckFirstUse(ctx, s.Conn, s.Config, tables)
 }
 
 // awaitsFirstDecision reports whether older rows are undecided and no relay has started. It is false if the checkpoint
@@ -159,10 +159,14 @@ func hasCreatedPublication(result *setup.Report) bool {
 	return slices.ContainsFunc(result.Items, func(s setup.Item) bool { return s.Name == "publication" && s.State == setup.Created })
 }
 
-// noteInsertsOnly says that a new publication of all tables does not suit other connectors, which may use
-// the same name.
-func noteInsertsOnly(ctx context.Context, s *command.Session, result *setup.Report) {
-	if !hasCreatedPublication(result) || s.Outbox.Publication == start.OwnPublication(s.Config.Postgres.Slot) {
+// noteNewPublication says what Kafka Connect must know about a new publication: it would not choose walpost's own name,
+// and one of all tables does not suit other connectors, which may use the same name.
+func noteNewPublication(ctx context.Context, s *command.Session, result *setup.Report) {
+	if !hasCreatedPublication(result) {
+		return
+	}
+	if own := start.OwnPublication(s.Config.Postgres.Slot); s.Outbox.Publication == own {
+		s.Note("before you hand this slot to Debezium, set publication.name=" + own + ": with another publication, it can skip the slot's events")
 		return
 	}
 	p, err := catalog.FindPublication(ctx, s.Conn, s.Outbox.Publication)
