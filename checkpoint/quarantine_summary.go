@@ -71,6 +71,7 @@ type QuarantineReason struct {
 	RetryAt    time.Time // the next scheduled retry, or zero
 	WholeTopic bool      // they wait for their topic
 	Unasked    bool      // they are records of logical messages that a connector publishes by default
+	HasOffsets bool      // the slot has written a topic, or is about to
 }
 
 // Words returns the cause and the hint that were stored with the refusal.

@@ -12,7 +12,8 @@ select state = 'behind' or reason = '' as blocked, coalesce(listed_reason, '') a
        coalesce(min(case when retry_at is not null then greatest(retry_at, now()) end), '0001-01-01 00:00+00') as retry_at,
        coalesce(sum(coalesce(length(value), value_bytes, 0)), 0) as bytes,
        bool_and(source_table = '' and event_id = '' and not is_row) as unasked, count(*) filter (where source_table = '') as messages,
-       coalesce(sum(length(value)) filter (where source_table = ''), 0) as message_bytes
+       coalesce(sum(length(value)) filter (where source_table = ''), 0) as message_bytes,
+       exists (select from walpost.checkpoint_offset where slot = @slot) as has_offsets
   from walpost.quarantine left join listed on listed_reason = reason and listed_topic = topic and state <> 'behind'
  where slot = @slot and state in ('refused', 'behind', 'topic') group by 1, 2, 3 order by 4 desc, 2, 3;
 

@@ -40,6 +40,11 @@ func (r *Relay) observeDelivery(s *health.Snapshot, t *term) {
 	c := &s.Conditions
 	c.Scanning, c.FollowsSnapshot = t.starting(), t.followsSnapshot.Load() // before the gaps, which the scan can find
 	s.Sink = r.sink.Status()
+	for i, hold := range s.Sink.Holds {
+		if hold.Reason == sink.PartitionerUndecided && r.opt.Placement != nil {
+			s.Sink.Holds[i].Err = r.opt.Placement.Revise(hold.Err)
+		}
+	}
 	s.Sink.Deleted = r.chores.forgotten.Exclude(s.Sink.Deleted)
 	s.Pending, s.PendingEvents, s.OldestPending = t.tracker.Pending()
 	s.LowWater = t.tracker.Mark()

@@ -104,6 +104,9 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if err := t.includePeers(ctx, plan, peers, from); err != nil {
 		return err
 	}
+	if t.opt.Placement != nil && len(plan.Admitted(plan.Offsets)) > 0 {
+		t.opt.Placement.NoteWritten()
+	}
 	for p := range plan.Offsets {
 		t.checkpointer.NoteTopic(p.Topic)
 	}
@@ -156,7 +159,8 @@ func (t *term) beginsAtExactOffsets(taken progress.Taken, facts scanFacts, scan 
 
 // register is called by the sink before it first writes to partitions.
 func (t *term) register(ctx context.Context, offsets map[sink.Partition]int64) error {
-	if t.opt.Placement != nil {
+	if t.opt.Placement != nil && len(offsets) > 0 {
+		t.opt.Placement.NoteWritten()
 		ends := make(map[sink.Partition]int64)
 		for p, end := range offsets {
 			if end > 0 {

@@ -159,6 +159,38 @@ func TestBackfillSamplesTopics(t *testing.T) {
 	})
 }
 
+// TestPartitionerHintAfterAWrite checks that status advises another partitioner only until the slot writes another topic,
+// both while the events wait in the relay and once they are quarantined.
+func TestPartitionerHintAfterAWrite(t *testing.T) {
+	tier.Long(t, tier.Kafka)
+	t.Parallel()
+	const keys = 60
+	for _, quarantineAfter := range []string{"1h", "2s"} {
+		t.Run(quarantineAfter, func(t *testing.T) {
+			t.Parallel()
+			o := newOutbox(t, kafkaMajor)
+			testkit.CreateTopic(t, o.brokers, o.topic("shared"), 6)
+			testkit.CreateTopic(t, o.brokers, o.topic("own"), 6)
+			fillByFNV1a(o, o.topic("shared"), keys)
+			r := o.start("--quarantine-topic-missing-after", quarantineAfter)
+			r.awaitReady()
+			advises := func(partitioner string) bool {
+				said, _, _ := o.run("status", "--admin-listen", r.Admin())
+				return strings.Contains(said, "set kafka.partitioner to "+partitioner)
+			}
+			o.insertMany("shared", 0, keys, keys)
+			if quarantineAfter == "2s" {
+				o.awaitConfirmed()
+			}
+			testkit.Await(t, "the advice of the topic's partitioner", func() bool { return advises("fnv1a") })
+			o.insertMany("own", keys, keys, keys)
+			o.awaitCount("own", keys)
+			testkit.Await(t, "the advice of the default alone", func() bool { return advises("murmur2") && !advises("fnv1a") })
+			r.kill()
+		})
+	}
+}
+
 // countPlacements counts the distinct pairs of key and partition in a topic.
 func countPlacements(o *outbox, aggregateType string) int {
 	placed := map[string]bool{}

@@ -18,6 +18,20 @@ const (
 	admitParallel = 4
 )
 
+// KeepDefaultHint is the hint for a refused topic once the slot has written another, whose keys a new partitioner would move.
+var KeepDefaultHint = problem.Do("let the topic's consumers catch up, set kafka.partitioner to murmur2, and restart the relay; this topic's keys then move once")
+
+// NoteWritten records that the slot has written a topic, or is about to.
+func (w *Watcher) NoteWritten() { w.written.Store(true) }
+
+// Revise returns a refusal with the hint that is safe at present. A refusal can be older than the slot's first write.
+func (w *Watcher) Revise(refusal error) error {
+	if !w.written.Load() {
+		return refusal
+	}
+	return &problem.Error{Text: refusal.Error(), Fix: KeepDefaultHint}
+}
+
 // Admit implements sink.Admit: it refuses the topics in which another partitioner prevails. A topic that cannot be
 // read in time is admitted, and left to Run.
 func (w *Watcher) Admit(ctx context.Context, c *client.Client, topics []string) map[string]error {
@@ -31,7 +45,7 @@ func (w *Watcher) Admit(ctx context.Context, c *client.Client, topics []string) 
 			if sample, err := Read(ctx, c, w.configured, topic, nil); err == nil && sample.Prevailing() != "" {
 				w.mu.Lock()
 				defer w.mu.Unlock()
-				refused[topic] = sample.undecided()
+				refused[topic] = w.Revise(sample.undecided())
 			}
 			return nil
 		})

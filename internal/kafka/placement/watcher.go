@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -20,6 +21,7 @@ type Watcher struct {
 	configured codec.Partitioner
 	log        *zap.Logger
 	queue      chan earlierRecords
+	written    atomic.Bool // see NoteWritten
 
 	mu       sync.Mutex
 	queued   map[string]bool

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/kafka/placement"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
@@ -143,6 +144,9 @@ func ExplainReason(r checkpoint.QuarantineReason) (why string, hint *problem.Rem
 	detail := stored.ParseQuarantineDetail(r.Detail)
 	if now := detail.Latest; detail.NotTried && (r.Reason != sink.TopicMissing || !detail.TopicCreationFailed) { // the first reason may be mended
 		why, hint = "they cannot be sent now: "+oneLine(now.Cause), now.Remedy().Then("these events are then published automatically")
+	}
+	if r.Reason == sink.PartitionerUndecided && r.HasOffsets { // the stored hint may be older than the first write
+		hint = placement.KeepDefaultHint.Then("these events are then published automatically")
 	}
 	if r.Unasked {
 		hint = hint.OrElse(health.ExcludePrefixHint)
