@@ -270,7 +270,7 @@ func (k *Kafka) Submit(ctx context.Context, r *Record) error {
 	k.quarantine.submitted()
 	k.replay.onSubmit(r.Tag.Commit)
 	if r.Tag.Tx != 0 && !r.content().HasID() {
-		k.progress.withoutID = true
+		k.progress.withoutID = r.Tag.Commit + 1
 	}
 	for {
 		q, l := k.queueFor(r)

@@ -34,8 +34,8 @@ type progress struct {
 	readWrites map[Partition]dedup.Write
 	// strays are the partitions that may have records which belong to no span, until a span follows those records.
 	strays map[Partition]bool
-	// withoutID reports that a record without an event id was submitted since Recover.
-	withoutID bool
+	// withoutID is the position after the newest record without an event id, or zero once Progress has passed that record.
+	withoutID uint64
 }
 
 func newProgress() progress {
@@ -50,7 +50,7 @@ func (p *progress) begin(ends map[Partition]int64, tail *dedup.Tail) {
 	p.ackedLanes = make(map[*lane]struct{})
 	p.strays = tail.Unread()
 	p.cut = 0
-	p.withoutID = false
+	p.withoutID = 0
 }
 
 // Cut announces that the next call of Progress will be for a position just after the transaction with this Tag.Commit.
@@ -144,7 +144,8 @@ type Progress struct {
 	Writes map[Partition]dedup.Write
 	// Exact reports that no event of a transaction before the position lies at or after a partition's latest offset.
 	Exact bool
-	// Unrecognizable reports that a deduplication scan would miss some records, for lack of an ACL or an event id.
+	// Unrecognizable reports that a deduplication scan would miss some records since the previous position, for lack of an
+	// ACL or an event id.
 	Unrecognizable bool
 }
 
@@ -152,7 +153,10 @@ type Progress struct {
 func (k *Kafka) Progress(settled uint64) Progress {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	result := Progress{Unrecognizable: k.progress.withoutID || len(k.readACLs.unreadable) > 0}
+	result := Progress{Unrecognizable: k.progress.withoutID > 0 || len(k.readACLs.unreadable) > 0}
+	if settled >= k.progress.withoutID {
+		k.progress.withoutID = 0
+	}
 	if len(k.losses.lost) > 0 {
 		return result // see Lost
 	}
