@@ -62,17 +62,22 @@ func TestI13OffsetsAtACutAreExact(t *testing.T) {
 // TestI13ScannedRecordsDecideExactness checks the offsets between a scan that has found a record and the end of its replay.
 func TestI13ScannedRecordsDecideExactness(t *testing.T) {
 	t.Parallel()
-	for _, exact := range []bool{true, false} {
-		runVirtual(t, strconv.FormatBool(exact), func(t *testing.T) {
+	for name, test := range map[string]struct{ stored, slotAhead, want bool }{
+		"exact":                {stored: true, want: true},
+		"not exact":            {},
+		"a slot that is ahead": {stored: true, slotAhead: true},
+	} {
+		runVirtual(t, name, func(t *testing.T) {
 			c := newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 			predecessor := ran(t, c, event("1", "a", "v", 10), event("2", "a", "v", 20))
 			r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 			must.OK(t, r.Recover(r.ctx, Recovery{
-				Offsets: map[Partition]int64{{Topic: "t"}: 0}, Producers: []Producer{predecessor}, Exact: exact, Register: registerNothing,
+				Offsets: map[Partition]int64{{Topic: "t"}: 0}, Producers: []Producer{predecessor}, Register: registerNothing,
+				Exact: test.stored, SlotAhead: test.slotAhead,
 			}))
 			r.submit(t, event("1", "a", "v", 10))
 			r.until(t, "the copy", func() bool { return r.ackedTotal() == 1 })
-			if got := r.Progress(10).Exact; got != exact {
+			if got := r.Progress(10).Exact; got != test.want {
 				t.Errorf("before the first event: exact = %t", got)
 			}
 			if r.Progress(11).Exact {
@@ -87,16 +92,23 @@ func TestI13ScannedRecordsDecideExactness(t *testing.T) {
 	}
 }
 
+// TestRecordWithoutIDIsUnrecognizable checks that such a record counts up to the first position that passes it, and no further.
 func TestRecordWithoutIDIsUnrecognizable(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		r := newRig(t, newCluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t")), nil).start(t)
-		record := event("1", "a", "v", 1)
-		for _, want := range []bool{false, true} {
-			r.submit(t, record)
-			if got := r.Progress(1).Unrecognizable; got != want {
-				t.Errorf("headers %v: unrecognizable = %t", record.Headers, got)
+		r.submit(t, event("1", "a", "v", 1))
+		if r.Progress(1).Unrecognizable {
+			t.Error("a record with an id is unrecognizable")
+		}
+		record := event("2", "a", "v", 5)
+		record.Headers = nil
+		r.submit(t, record)
+		r.until(t, "acked", func() bool { return r.ackedTotal() == 2 })
+		for i, want := range []bool{true, true, true, false} {
+			settled := uint64(4 + i)
+			if got := r.Progress(settled).Unrecognizable; got != want {
+				t.Errorf("below transaction %d: unrecognizable = %t", settled, got)
 			}
-			record.Headers = nil
 		}
 	})
 }

@@ -70,7 +70,7 @@ func (p *replay) isExactAt(settled uint64) bool {
 	case !p.found, p.isSettled(settled):
 		return true
 	}
-	return p.exact && (p.first == 0 || p.first >= settled)
+	return p.exact && !p.slotAhead && (p.first == 0 || p.first >= settled)
 }
 
 // onSubmit is called with the Tag.Commit of each record, before it is matched.
@@ -107,12 +107,13 @@ func (p *replay) match(r *Record) bool {
 	kind := p.reuse.kindOf(r.Tag)
 	c := dedup.Candidate{
 		Content: r.content(), Partition: r.Partition, Time: r.Time, Dated: r.Dated,
-		ReusedID: kind == ReusedIDs, Exact: p.exact, SlotAhead: p.slotAhead, MustSend: p.isSentBehind(r),
+		ReusedID: kind == ReusedIDs || kind <= DistinctIDs && keyHasID(r), IDMayRecur: kind != UniqueIDs,
+		Exact: p.exact, SlotAhead: p.slotAhead, MustSend: p.isSentBehind(r),
 	}
 	if !p.fromTables {
 		c.Committed = committed
 	}
-	if kind != UniqueIDs && !p.estimated {
+	if kind != UniqueIDs && kind != ReloadedIDs && !p.estimated {
 		c.RowWritten = committed
 	}
 	return p.matcher.Match(&c)

@@ -6,8 +6,13 @@ type IDKind uint8
 const (
 	// ReusedIDs can recur. A copy counts only if the scan began at exact offsets.
 	ReusedIDs IDKind = iota
-	// DistinctIDs show no sign of reuse, but a deleted row may have had the same id. A copy must not be older than its row.
+	// ReloadedIDs are DistinctIDs in a table that may have been restored from a dump, so a copy can be older than its row.
+	ReloadedIDs
+	// DistinctIDs show no sign of reuse in the catalog, but a deleted row may have had the same id. A copy must not be older
+	// than its row. They count as ReusedIDs if the scan has found recurring events, or if a record's key has its id's value.
 	DistinctIDs
+	// RandomKeyIDs are DistinctIDs whose column is also the key, so the key's value is no sign of reuse.
+	RandomKeyIDs
 	// UniqueIDs have a unique index in a table that keeps its rows.
 	UniqueIDs
 )
@@ -38,7 +43,8 @@ func (k *Kafka) ExpectReuse(r Reuse) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.replay.reuse = r
+	recurring := k.replay.matcher.Index().HasRecurringEvents()
 	for _, kind := range r {
-		k.replay.ambiguous = k.replay.ambiguous || kind == ReusedIDs
+		k.replay.ambiguous = k.replay.ambiguous || kind == ReusedIDs || recurring && kind != UniqueIDs
 	}
 }

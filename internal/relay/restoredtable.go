@@ -50,6 +50,6 @@ func (t *term) allowOlderCopies(reuse sink.Reuse, table *catalog.Table) {
 		return
 	}
 	if source, ok := t.opt.Translator.Lookup(table.Schema, table.Name); ok && reuse[uint32(source)] == sink.DistinctIDs {
-		reuse[uint32(source)] = sink.UniqueIDs
+		reuse[uint32(source)] = sink.ReloadedIDs
 	}
 }

@@ -27,6 +27,8 @@ type Index struct {
 	// doubled has the keys of which two sessions have written equal records. Such a key can have more copies than events.
 	doubled map[keyHash]bool
 	seed    maphash.Seed
+
+	recurring bool // see HasRecurringEvents
 }
 
 // NewIndex returns an empty Index.
@@ -63,6 +65,10 @@ func (x *Index) Len() int {
 	}
 	return x.copies
 }
+
+// HasRecurringEvents reports whether one of this installation's sessions has written two equal records. A session writes
+// no event twice, so the application reuses ids. It is false for a nil Index.
+func (x *Index) HasRecurringEvents() bool { return x != nil && x.recurring }
 
 // DigestOf returns the digest under which the index has the copies of c, if it has any.
 func (x *Index) DigestOf(h *Hasher, c Content) Digest {

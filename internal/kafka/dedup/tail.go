@@ -289,8 +289,11 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 	}
 	earlier := t.Index.newest.find(cmp.Or(t.Index.aliases[e.alias], e.digest))
 	session := codec.Producer{ID: e.ProducerID, Epoch: e.epoch}
-	// One session writes no event twice, so its equal records are different events.
-	if own && earlier != nil && t.Index.runs.get(earlier.run).producer != session {
+	switch {
+	case !own || earlier == nil:
+	case t.Index.runs.get(earlier.run).producer == session:
+		t.Index.recurring = true
+	default:
 		t.Index.repeated[e.key] = earlier.run
 		t.Index.doubled[e.key] = true
 	}

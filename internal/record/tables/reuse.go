@@ -25,6 +25,8 @@ func (i IDs) Kind() sink.IDKind {
 	switch {
 	case i.Alone && i.KeepsRows:
 		return sink.UniqueIDs
+	case i.IsKey && i.Random:
+		return sink.RandomKeyIDs
 	case !i.IsKey && (i.Indexed || i.Random):
 		return sink.DistinctIDs
 	}

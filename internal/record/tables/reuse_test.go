@@ -20,6 +20,7 @@ func TestI11KindOfIDs(t *testing.T) {
 		"no index":                        {IDs{Uniqueness: pg.Uniqueness{KeepsRows: true}}, sink.ReusedIDs},
 		"the key, as a primary key":       {IDs{Uniqueness: pg.Uniqueness{Alone: true, Indexed: true, KeepsRows: true}, IsKey: true}, sink.UniqueIDs},
 		"the key, of deleted rows":        {IDs{Uniqueness: pg.Uniqueness{Alone: true, Indexed: true}, IsKey: true}, sink.ReusedIDs},
+		"the key, with a random default":  {IDs{Uniqueness: pg.Uniqueness{Alone: true, Indexed: true, Random: true}, IsKey: true}, sink.RandomKeyIDs},
 		"the key, with the partition key": {IDs{Uniqueness: pg.Uniqueness{Indexed: true, KeepsRows: true}, IsKey: true}, sink.ReusedIDs},
 	} {
 		if got := test.ids.Kind(); got != test.want {
