@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -110,7 +111,8 @@ func (t *term) start(ctx context.Context, from origin) error {
 	for p := range plan.Offsets {
 		t.checkpointer.NoteTopic(p.Topic)
 	}
-	if plan.Exact {
+	// A slot that no relay has parked may have passed events with records, which only the scan shows (I13).
+	if plan.Exact && (!plan.SlotAhead || len(plan.Offsets) == 0 || continuity.IsParkedAfter(stored.Position(), h.LSN)) {
 		t.checkpointer.ExpectExact()
 	}
 

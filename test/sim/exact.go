@@ -30,7 +30,7 @@ func (row *checkpointRow) isExact() bool {
 }
 
 // checkExactOffsets demands that exact offsets precede no record of an event before their position (I13). No relay
-// can know of a predecessor's late request, or of a slot that an operator has moved within the reserve.
+// can know of a predecessor's late request.
 func (pg *postgres) checkExactOffsets() {
 	w, saved := pg.world, pg.checkpoint
 	w.judged.saves++
@@ -42,7 +42,7 @@ func (pg *postgres) checkExactOffsets() {
 		pg.events(func(t *committed, e *row) {
 			for _, c := range w.cluster.copies[e.ID] {
 				o, stored := saved.offsets[checkpoint.Partition{Topic: c.topic, Number: c.partition}]
-				if t.commit < saved.LSN && stored && c.offset >= o.log && !c.late && !pg.fate(e.ID).passedUnseen {
+				if t.commit < saved.LSN && stored && c.offset >= o.log && !c.late {
 					w.failEvent("I13", e.ID, "the checkpoint at %v is exact with offset %d of %s/%d, before %s of %v", saved.LSN, o.log, c.topic, c.partition, e.ID, t.commit)
 				}
 			}

@@ -29,8 +29,6 @@ type fate struct {
 	backfilledAt time.Time
 	// skippedUnseen says that an operator has advanced the slot past it, by no more than a killed relay can have confirmed.
 	skippedUnseen bool
-	// passedUnseen is skippedUnseen for an event that was published, and that the checkpoint lacked.
-	passedUnseen bool
 	// cutShort says that its gap was given up after an interrupted backfill, which may have repeated or queued only some events.
 	// That excuses disorder, and no loss.
 	cutShort bool
@@ -93,9 +91,6 @@ func (pg *postgres) safe(id string) bool {
 func (pg *postgres) skipped(lsn pglogrepl.LSN, why cause, unseen bool) {
 	pg.world.cluster.with(func() {
 		pg.events(func(t *committed, e *row) {
-			if unseen && pg.checkpoint.LSN <= t.commit && t.commit < lsn {
-				pg.fate(e.ID).passedUnseen = true
-			}
 			if t.commit < lsn && !pg.safe(e.ID) {
 				pg.fate(e.ID).miss(why)
 				pg.fate(e.ID).skippedUnseen = pg.fate(e.ID).skippedUnseen || unseen

@@ -42,11 +42,21 @@ const (
 	// A backfill publishes an event that waits in quarantine for its topic. A restore brings the entry back, and loses a newer event of
 	// its key. Kafka does not show which of the two is older, so the entry is released again, to be the last.
 	backfilledAndRestored openFault = "backfilled-and-restored"
+	// As backfilledAndRestored, but the key has a newer event that the restored quarantine lacks and that the stream does not bring,
+	// because the slot is lost too. That event is not repeated, so the released entry stays the last.
+	releasedAfterRestore openFault = "released-after-restore"
+	// A late backfill is interrupted while it repeats a key's events, and a mirror copies them to another cluster. The copies
+	// have one producer, so they show no sessions. The next backfill finds every event, and does not repeat the newest.
+	repeatedAndMirrored openFault = "repeated-and-mirrored"
+	// A backfill puts the rows of a blocked key at the end of the quarantine, and is interrupted. The remaining rows are deleted
+	// before the next backfill, so their entries stay ahead of the older ones.
+	requeuedAndDeleted openFault = "requeued-and-deleted"
 )
 
 var openFaults = []openFault{
 	lateAcrossUpgrade, deletedWhileWaiting, deletedBeforeStreamed, decidedInFlight,
 	expiredProducer, scanPastRecreated, releasedInFlight, replacedAndRestored, backfilledAndRestored,
+	releasedAfterRestore, repeatedAndMirrored, requeuedAndDeleted,
 }
 
 func (w *world) avoids(f openFault) bool { return slices.Contains(w.plan.Avoid, f) }
@@ -57,6 +67,11 @@ func (w *world) deletable(before pglogrepl.LSN) pglogrepl.LSN {
 	if w.avoids(deletedWhileWaiting) && !w.plan.Continue && w.plan.has("topic-lost", "kafka-moved") {
 		if slices.ContainsFunc(pg.openGapRows(), func(g *gapRow) bool { return g.backfilling }) {
 			return 0 // the rows that it has read are about to wait
+		}
+		for _, g := range pg.openGapRows() {
+			if slotGone := g.Reason == checkpoint.SlotLost || g.Reason == checkpoint.SlotMissing; slotGone && g.notedBy != nil && !g.notedBy.isDead() {
+				before = min(before, g.From) // that relay delivers its buffer before it exits, and those events will wait
+			}
 		}
 		pg.events(func(t *committed, e *row) {
 			if slices.ContainsFunc(pg.quarantine, func(k *kept) bool { return k.EventID == e.ID && k.State == checkpoint.StateTopic }) {

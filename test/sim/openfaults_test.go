@@ -48,6 +48,9 @@ func TestOpenFaults(t *testing.T) {
 		releasedInFlight:      {[]string{"duplicate"}, drawIncidents(333686762)},
 		replacedAndRestored:   {[]string{"duplicate"}, drawIncidents(333695331)},
 		backfilledAndRestored: {[]string{"duplicate"}, drawIncidents(3514)},
+		releasedAfterRestore:  {[]string{"last"}, drawIncidents(1319802582)},
+		repeatedAndMirrored:   {[]string{"last"}, drawIncidents(1319806441)},
+		requeuedAndDeleted:    {[]string{"order"}, drawIncidents(1319802671)},
 	}
 	for _, fault := range openFaults {
 		t.Run(string(fault), func(t *testing.T) {

@@ -124,6 +124,9 @@ func TestScripted(t *testing.T) {
 			{At: 10*s + 315*ms, Kind: "kill"},
 			{At: 10*s + 320*ms, For: s, Kind: "pg-restart"},
 		}),
+		"the slot is recreated past published events, and the relay is killed before it records the gap": drawIncidents(1319801222),
+		"a standby finds a loss that its successor repairs":                                              drawIncidents(1319800102),
+		"a relay whose slot is lost quarantines its buffer on another cluster":                           drawIncidents(1319804071),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

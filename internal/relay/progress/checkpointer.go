@@ -106,6 +106,7 @@ type Checkpointer struct {
 	historyHidden  atomic.Bool                      // earlier relays left a checkpoint that this role may not read
 	hasPublished   atomic.Bool                      // a relay has published from this slot
 	noting         atomic.Bool                      // a loss is on its way from the sink to the gap book
+	standby        atomic.Bool                      // another instance has claimed the checkpoint since this one
 
 	topicsMu sync.Mutex
 	topics   map[string]bool // written by this process, or found in a checkpoint

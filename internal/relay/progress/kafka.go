@@ -74,6 +74,7 @@ func (c *Checkpointer) NoteLost(ctx context.Context, to pglogrepl.LSN) error {
 }
 
 // noteLost is NoteLost for a caller that holds writeLock. No checkpoint is written between the sink's answer and the gap.
+// A standby notes no loss. Its successor may have repaired that, and would not know that its offsets were lowered (I13).
 func (c *Checkpointer) noteLost(to pglogrepl.LSN) {
 	claim := c.claim.Load()
 	if claim.Started() {
@@ -82,7 +83,7 @@ func (c *Checkpointer) noteLost(to pglogrepl.LSN) {
 	c.noting.Store(true)
 	defer c.noting.Store(false)
 	lost := c.opt.Kafka.Lost()
-	if len(lost) == 0 {
+	if len(lost) == 0 || c.standby.Load() {
 		return
 	}
 	for p := range lost {

@@ -26,6 +26,9 @@ func (c *Checkpointer) Load(ctx context.Context) (*checkpoint.Checkpoint, error)
 	if stored.Position() > 0 {
 		c.hasPublished.Store(true)
 	}
+	if !c.claim.Load().Started() && c.LastClaim().IsSupersededIn(stored) {
+		c.standby.Store(true)
+	}
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, c.beginWithout(call, nil, err)
 	}

@@ -33,6 +33,9 @@ type Taken struct {
 // relay may have lost the slot since it read that, and would stop the one that has it. If the checkpoint has been
 // unwritable for too long, Take returns before, which is older but right, and a later Turn makes the claim.
 func (c *Checkpointer) Take(ctx context.Context, h slot.History, cluster string, before *checkpoint.Checkpoint) (Taken, error) {
+	if c.standby.Swap(false) {
+		c.opt.Kafka.Lost() // see noteLost; the scan finds the losses that are still there
+	}
 	if c.Disabled() {
 		c.startUnrecorded(h.LSN)
 		return Taken{Stored: before}, nil
