@@ -19,8 +19,8 @@ func (c *Consumer) processBatch(ctx context.Context, ms []Message, h anyHandler)
 	if err := h.check(c); err != nil {
 		return nil, err
 	}
-	valid := !slices.ContainsFunc(ms, func(m Message) bool { return m.check() != nil })
-	if valid && len(ms) > 1 && !c.opt.Concurrent {
+	plain := !slices.ContainsFunc(ms, func(m Message) bool { return m.check() != nil || c.mayBeFirstLateVersion(&m) })
+	if plain && len(ms) > 1 && !c.opt.Concurrent {
 		claims, err := c.applyBatchGuarded(ctx, ms, h)
 		switch {
 		case err != nil:

@@ -21,7 +21,8 @@ type Bookmark struct {
 	// FirstOffset is 0 if there is no such record, and -1 if it cannot be stored, as in tables older than version 13.
 	FirstOffset, FirstChecksum int64
 	// Late is true if the partition's first bookmark was above offset 0. Unless FirstVersion is set, the consumer then
-	// returns ErrGap for an event that would wait for version 1. Tables older than version 14 do not store it.
+	// returns ErrGap for an event that would wait for version 1, and for any versioned event while it has no position.
+	// Tables older than version 14 do not store it.
 	Late bool
 }
 

@@ -26,6 +26,7 @@ type Consumer struct {
 	expectRepeats   atomic.Bool // the last message was a repeat, so the next one probably is
 	noBookmarks     atomic.Bool // the tables are older than version 10
 	hasFirstColumns atomic.Bool // OpenPartition found the columns of version 13
+	hasPositions    atomic.Bool // checkLateStart found a row in consumer_positions
 	missingFirst    sync.Once   // warns that an aggregate's first versions have not arrived
 	failures        failures
 	gate            gate

@@ -29,12 +29,24 @@ const (
 // Outcomes, effects and tables must agree.
 func TestDifferentialDeliveries(t *testing.T) {
 	t.Parallel()
+	for name, singly := range map[string]bool{"receive_record": false, "receive_one": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			compareDeliveries(t, singly)
+		})
+	}
+}
+
+func compareDeliveries(t *testing.T, singly bool) {
 	b := setup(t)
 	b.exec(`alter table effects add column message text`)
 	outcomes := map[string]int{}
 	for n := 0; n*deliveriesPerSeed < *differentialSize; n++ {
 		b.exec(`truncate effects, processed_events, consumer_positions, parked_events, consumer_floors`)
 		w := newTwins(b, *differentialSeed+uint64(n))
+		if singly {
+			w.deliverer = singleConsumer{w.inSQL}
+		}
 		for range deliveriesPerSeed {
 			m := w.nextMessage()
 			outcome := w.deliver(m)
@@ -62,17 +74,24 @@ func TestDifferentialDeliveries(t *testing.T) {
 	}
 }
 
+// sqlDeliverer is a loop around the consumer's SQL functions.
+type sqlDeliverer interface {
+	receive(context.Context, Message, Handler) ([]sqlRow, error)
+	retry(context.Context, Handler) error
+}
+
 // twins are two consumers that get the same deliveries.
 type twins struct {
 	*bench
-	seed     uint64
-	random   *rand.Rand
-	inGo     *Consumer
-	inSQL    sqlConsumer
-	versions map[string]int
-	pending  []Message
-	sent     []Message
-	failing  map[uuid.UUID]int // for how many more retries an event fails
+	seed      uint64
+	random    *rand.Rand
+	inGo      *Consumer
+	inSQL     sqlConsumer
+	deliverer sqlDeliverer // calls the functions for inSQL
+	versions  map[string]int
+	pending   []Message
+	sent      []Message
+	failing   map[uuid.UUID]int // for how many more retries an event fails
 }
 
 func newTwins(b *bench, seed uint64) *twins {
@@ -82,8 +101,12 @@ func newTwins(b *bench, seed uint64) *twins {
 		inGo:  b.consumer(ConsumerOptions{Name: "go", FirstVersion: first}),
 		inSQL: sqlConsumer{b.consumer(ConsumerOptions{Name: "sql", FirstVersion: first}), true},
 	}
+	w.deliverer = w.inSQL
 	b.beginAt(variant{}, w.inGo, twinsPartition, 1)
 	b.beginAt(byRecord, w.inSQL.Consumer, twinsPartition, 1)
+	if seed%6 != 5 { // without a position, a consumer that has not chosen is asked at every version
+		b.exec(`insert into consumer_positions values ('go', 'order', 'earlier', 1), ('sql', 'order', 'earlier', 1)`)
+	}
 	return w
 }
 
@@ -160,7 +183,7 @@ func (w *twins) handler(consumer string) Handler {
 func (w *twins) deliver(m Message) string {
 	result, err := w.inGo.Process(w.ctx, m, w.handler("go"))
 	if errors.Is(err, ErrGap) {
-		if _, err := w.inSQL.receive(w.ctx, m, w.handler("sql")); sqlState(err) != "WP002" {
+		if _, err := w.deliverer.receive(w.ctx, m, w.handler("sql")); sqlState(err) != "WP002" {
 			w.Fatalf("seed %d, %s: only Go asks for a first version: %v", w.seed, &m, err)
 		}
 		return "asked"
@@ -172,7 +195,7 @@ func (w *twins) deliver(m Message) string {
 	} else if result.Reason != "" {
 		want = "gap " + string(result.Reason)
 	}
-	if got := must(w.inSQL.receive(w.ctx, m, w.handler("sql")))[0].outcome; got != want {
+	if got := must(w.deliverer.receive(w.ctx, m, w.handler("sql")))[0].outcome; got != want {
 		w.Errorf("seed %d, %s: %q in SQL, %q in Go", w.seed, &m, got, want)
 		w.compareTables("at that delivery")
 	}
@@ -186,7 +209,7 @@ func (w *twins) retry() {
 	}
 	w.exec(`update parked_events set next_attempt_at = now() where resolved_at is null`)
 	must(w.inGo.Retry(w.ctx, w.handler("go")))
-	if err := w.inSQL.retry(w.ctx, w.handler("sql")); err != nil {
+	if err := w.deliverer.retry(w.ctx, w.handler("sql")); err != nil {
 		w.Fatal(err)
 	}
 	w.compareTables("after a retry")

@@ -5,7 +5,10 @@ import (
 	"fmt"
 )
 
-const writeLateSQL = `update {schema}consumer_starts set began_late = $4` + wherePartition
+const (
+	writeLateSQL    = `update {schema}consumer_starts set began_late = $4` + wherePartition
+	hasPositionsSQL = `select exists (select from {schema}consumer_positions where consumer = $1)`
+)
 
 // noteLate remembers a partition's stored Bookmark.Late, which is nil if the tables are older than version 14.
 func (c *Consumer) noteLate(key topicPartition, late *bool) {
@@ -30,15 +33,39 @@ func (c *Consumer) saveLate(ctx context.Context, tx transaction, b Bookmark) err
 	return tx.exec(ctx, c.sql.fill(writeLateSQL), c.opt.Name, b.Topic, b.Partition, b.Late)
 }
 
+// isLateWithoutChoice reports whether the group began the message's partition late, and the application has not set FirstVersion.
+func (c *Consumer) isLateWithoutChoice(m *Message) bool {
+	return c.firstVersionUnset && valueOrZero(c.storedLate(topicPartition{m.Topic, m.Partition}))
+}
+
 // needsFirstVersion reports whether the message would wait for a version 1 that the group may never read,
 // although the application has not chosen that.
 func (c *Consumer) needsFirstVersion(m *Message, cl *claim) bool {
-	return cl.verdict == isGap && cl.position == nil && c.firstVersionUnset && valueOrZero(c.storedLate(topicPartition{m.Topic, m.Partition}))
+	return cl.verdict == isGap && cl.position == nil && c.isLateWithoutChoice(m)
+}
+
+// mayBeFirstLateVersion reports whether checkLateStart has to query the database for the message.
+func (c *Consumer) mayBeFirstLateVersion(m *Message) bool {
+	return !c.hasPositions.Load() && c.checksVersion(m) && c.isLateWithoutChoice(m)
+}
+
+// checkLateStart refuses a late partition's versioned message while the consumer has no position,
+// so that the question for FirstVersion comes with its deployment.
+func (c *Consumer) checkLateStart(ctx context.Context, tx transaction, m *Message) error {
+	var hasPositions bool
+	if err := tx.queryRow(ctx, c.sql.fill(hasPositionsSQL), c.opt.Name).Scan(&hasPositions); err != nil {
+		return err
+	}
+	if !hasPositions {
+		return firstVersionError(m)
+	}
+	c.hasPositions.Store(true)
+	return nil
 }
 
 func firstVersionError(m *Message) error {
 	return &Error{
-		Text: fmt.Sprintf("%s: the group began this partition above offset 0, so the aggregate's version 1 may never arrive", m),
+		Text: fmt.Sprintf("%s: the group began this partition above offset 0, so the version 1 of older aggregates may never arrive", m),
 		HintText: "set FirstVersion to outbox.FirstAny to begin each aggregate at the first version that arrives, " +
 			"or to outbox.FirstOne to park its events until version 1 arrives",
 		Kind: ErrGap,

@@ -31,8 +31,10 @@ func TestLateStartAsksForFirstVersion(t *testing.T) {
 			restarted := b.consumer(ConsumerOptions{})
 			must(restarted.OpenPartition(b.ctx, "outbox.event.order", 0, 100))
 			for _, c := range []*Consumer{c, restarted} {
-				if err := v.process(b, c, message("a", 7), effect("billing")); !asksForFirstVersion(err) {
-					t.Errorf("got %v, want the question", err)
+				for _, version := range []int64{1, 7} {
+					if err := v.process(b, c, message("a", version), effect("billing")); !asksForFirstVersion(err) {
+						t.Errorf("version %d: got %v, want the question", version, err)
+					}
 				}
 			}
 			b.expect("0", `select ((select count(*) from parked_events) + (select count(*) from consumer_positions))::text`)
@@ -44,6 +46,14 @@ func TestLateStartAsksForFirstVersion(t *testing.T) {
 					t.Errorf("with policy %d: applied %q", policy, got)
 				}
 			}
+
+			// A group that has positions is asked only about an event that would wait.
+			if got := b.give(v, c, message("new", 1)); got != "1" {
+				t.Errorf("with positions: applied %q", got)
+			}
+			if err := v.process(b, c, message("old", 7), effect("billing")); !asksForFirstVersion(err) {
+				t.Errorf("with positions: got %v, want the question", err)
+			}
 		})
 	}
 }
@@ -54,14 +64,24 @@ func TestLateStartAsksNothingElse(t *testing.T) {
 		c := b.consumer(ConsumerOptions{})
 		b.beginAt(v, c, 0, 100)
 		b.beginAt(v, c, 1, 0)
-		b.give(v, c, message("new", 1), message("new", 3), message("plain", 0))
-		must(0, v.process(b, c, message("failed", 1), refuseEvent))
-		b.give(v, c, message("failed", 2))
 		fromTheStart := message("other", 2)
 		fromTheStart.Partition = 1
-		b.give(v, c, fromTheStart)
-		b.expect("new3 failed1 failed2 other2", `select string_agg(aggregate_id || aggregate_version, ' ' order by seq) from parked_events`)
+		b.give(v, c, message("plain", 0), fromTheStart, message("new", 1), message("new", 3))
+		must(0, v.process(b, c, message("failed", 1), refuseEvent))
+		b.give(v, c, message("failed", 2))
+		b.expect("other2 new3 failed1 failed2", `select string_agg(aggregate_id || aggregate_version, ' ' order by seq) from parked_events`)
 	})
+}
+
+func TestLateStartAsksInABatch(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	c := b.consumer(ConsumerOptions{})
+	b.beginAt(variant{}, c, 0, 100)
+	results, err := c.ProcessBatch(b.ctx, []Message{message("plain", 0), message("a", 1)}, effect("billing"))
+	if len(results) != 1 || !asksForFirstVersion(err) {
+		t.Errorf("got %d results and %v, want the question at the second message", len(results), err)
+	}
 }
 
 func TestLateStartOnOlderTables(t *testing.T) {

@@ -40,6 +40,9 @@ func (c *Consumer) process(ctx context.Context, m Message, h anyHandler) (Result
 	began := c.now()
 	d := delivery{consumer: c, message: &m, handler: h, result: Result{Message: m}}
 	err := cmp.Or(h.check(c), m.check())
+	if err == nil && c.mayBeFirstLateVersion(&m) {
+		err = transact(ctx, c.db.begin, func(tx transaction) error { return c.checkLateStart(ctx, tx, &m) })
+	}
 	if err == nil {
 		err = d.runGuarded(ctx)
 	}

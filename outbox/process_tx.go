@@ -25,6 +25,9 @@ func (c *Consumer) processTx(ctx context.Context, tx transaction, m Message, h a
 	if err == nil && tx == nil {
 		err = noTransaction("nil")
 	}
+	if err == nil && c.mayBeFirstLateVersion(&m) {
+		err = c.checkLateStart(ctx, tx, &m)
+	}
 	if err != nil {
 		return c.report(Result{Message: m, Err: err}, began), err
 	}

@@ -25,11 +25,13 @@ var consumerTableFiles = [...]string{
 	12: "",
 	13: "consumer_13",
 	14: "consumer_14",
+	15: "",
 }
 
 // consumerFunctionFiles hold the current functions and views, which the newest step creates or replaces.
 var consumerFunctionFiles = []string{
-	"consumer_read", "consumer_receive", "consumer_release", "consumer_bookmark", "consumer_repair", "consumer_upkeep", "consumer_grants",
+	"consumer_read", "consumer_receive", "consumer_release", "consumer_bookmark", "consumer_single",
+	"consumer_repair", "consumer_upkeep", "consumer_grants",
 }
 
 const (

@@ -49,6 +49,11 @@ func asReturned(m Message) Message {
 
 // receive delivers the record and the headers of m.
 func (c sqlConsumer) receive(ctx context.Context, m Message, h Handler) ([]sqlRow, error) {
+	return c.call(ctx, "receive_record", h, c.recordArguments(m)...)
+}
+
+// recordArguments returns the arguments that the manual calls RECORD.
+func (c sqlConsumer) recordArguments(m Message) []any {
 	var names []string
 	var values [][]byte
 	for _, header := range m.Headers {
@@ -59,8 +64,7 @@ func (c sqlConsumer) receive(ctx context.Context, m Message, h Handler) ([]sqlRo
 	if !c.firstVersionUnset {
 		fromBeginning = c.opt.FirstVersion == FirstOne
 	}
-	return c.call(ctx, "receive_record", h,
-		m.Topic, m.Partition, m.Offset, m.Key, m.Value, names, values, instant(m.Time), fromBeginning, c.anyID)
+	return []any{m.Topic, m.Partition, m.Offset, m.Key, m.Value, names, values, instant(m.Time), fromBeginning, c.anyID}
 }
 
 // retry calls retry_parked until nothing is due.

@@ -209,7 +209,7 @@ func TestRestoreWhileRunning(t *testing.T) {
 	}
 }
 
-// TestLateGroupIsAsked restarts the group before it chooses. The first event needs no choice, so the bookmark has moved by then.
+// TestLateGroupIsAsked restarts the group before it chooses. Its first event is refused, although that is a version 1.
 func TestLateGroupIsAsked(t *testing.T) {
 	t.Parallel()
 	r := setup(t, 1)
@@ -219,7 +219,7 @@ func TestLateGroupIsAsked(t *testing.T) {
 		m := r.start(o)
 		m.awaitLog("FirstVersion")
 		m.stop()
-		if offset := r.committed()[0]; offset != 2 || r.scalar("select count(*) from parked_events") != 0 {
+		if offset := r.committed()[0]; offset != 1 || r.scalar("select count(*) from parked_events") != 0 {
 			t.Fatalf("the event was parked or skipped; the group's offset is %d", offset)
 		}
 	}

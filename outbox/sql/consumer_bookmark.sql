@@ -27,11 +27,16 @@ begin
   end if;
 end $$;
 
+-- walpost_first_unread returns the offset of a partition's first record that the consumer has not read, or null if that is unknown.
+create or replace function {schema}walpost_first_unread(bookmark bigint, group_offset bigint, marked boolean) returns bigint language sql as $$
+  select case when marked or group_offset is null then coalesce(bookmark, group_offset) else group_offset end
+$$;
+
 -- walpost_start_warning returns what an operator should know about a partition's start, or null.
 create or replace function {schema}walpost_start_warning(bookmark bigint, group_offset bigint, marked boolean, earliest bigint)
 returns text language plpgsql as $$
 declare
-  unread bigint := case when marked or group_offset is null then coalesce(bookmark, group_offset) else group_offset end;
+  unread bigint := {schema}walpost_first_unread(bookmark, group_offset, marked);
 begin
   if unread < earliest then
     return format('the records from offset %s to %s were removed before they were read. Replay their events from the outbox table, '
@@ -90,6 +95,28 @@ begin
    where (t.consumer, t.topic, t.partition) = (consumer, topic, partition);
 end $$;
 
+-- try_open_partition is open_partition, but has no row while another instance's handler keeps the bookmark locked.
+-- lost counts the records of the warning: those that Kafka has removed unread, or whose effects the database may lack.
+create or replace function {schema}try_open_partition(
+  consumer text, kafka_group text, topic text, partition integer, group_offset bigint, group_metadata text, earliest bigint
+) returns table (start_offset bigint, mark text, warning text, lost bigint) language plpgsql rows 1 set lock_timeout = '250ms' as $$
+#variable_conflict use_variable
+declare
+  bookmark bigint;
+  marked   boolean;
+begin
+  select nullif(t.next_offset, -1) into bookmark from {schema}consumer_starts t
+   where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) for update;
+  select * into start_offset, mark, warning
+    from {schema}open_partition(consumer, kafka_group, topic, partition, group_offset, group_metadata, earliest);
+  group_offset := case when group_offset >= 0 then group_offset end;
+  marked := group_offset is not null and group_metadata is not distinct from mark;
+  lost := greatest(0, earliest - {schema}walpost_first_unread(bookmark, group_offset, marked),
+                   case when marked and bookmark is null then group_offset - earliest end);
+  return next;
+exception when lock_not_available then
+end $$;
+
 -- check_bookmark fails if the database may lack the effects of records below the caller's position.
 create or replace function {schema}check_bookmark(consumer text, topic text, partition integer, "position" bigint)
 returns void language plpgsql as $$
@@ -107,26 +134,34 @@ begin
   end if;
 end $$;
 
--- receive_next is receive_record for an open partition, and moves its bookmark past the record. A former owner of the partition
--- does not move the bookmark back. A record below the position does, because the client has restarted a truncated or recreated partition.
-create or replace function {schema}receive_next(
-  consumer text, "position" bigint, topic text, partition integer, "offset" bigint, key bytea, value bytea,
-  header_names text[], header_values bytea[], record_time timestamptz,
-  from_beginning boolean default true, any_id boolean default false
-) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
+-- walpost_move_bookmark moves a partition's bookmark past the records from first_offset to last_offset. A former owner of the partition
+-- does not move it back. A record below the position does, because the client has restarted a truncated or recreated partition.
+create or replace function {schema}walpost_move_bookmark(
+  consumer text, topic text, partition integer, "position" bigint, first_offset bigint, last_offset bigint
+) returns void language plpgsql as $$
 #variable_conflict use_variable
 declare
   s {schema}consumer_starts;
 begin
   update {schema}consumer_starts t
-     set next_offset = case when "offset" < "position" then "offset" + 1 else greatest(t.next_offset, "offset" + 1) end, updated_at = now()
+     set next_offset = case when first_offset < "position" then last_offset + 1 else greatest(t.next_offset, last_offset + 1) end, updated_at = now()
    where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) and t.next_offset >= "position"
   returning * into s;
   if not found then
     perform {schema}check_bookmark(consumer, topic, partition, "position");
-  elsif "offset" < "position" then
-    perform {schema}walpost_check_restart(s, "offset", "position");
+  elsif first_offset < "position" then
+    perform {schema}walpost_check_restart(s, first_offset, "position");
   end if;
+end $$;
+
+-- receive_next is receive_record for an open partition, and moves its bookmark past the record.
+create or replace function {schema}receive_next(
+  consumer text, "position" bigint, topic text, partition integer, "offset" bigint, key bytea, value bytea,
+  header_names text[], header_values bytea[], record_time timestamptz,
+  from_beginning boolean default true, any_id boolean default false
+) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
+begin
+  perform {schema}walpost_move_bookmark(consumer, topic, partition, "position", "offset", "offset");
   return query select * from {schema}receive_record(
     consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, from_beginning, any_id);
 end $$;

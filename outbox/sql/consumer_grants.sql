@@ -8,7 +8,8 @@ begin
       from pg_proc model join pg_proc other using (pronamespace, proowner, prokind), aclexplode(coalesce(model.proacl, acldefault('f', model.proowner)))
      where model.proname = 'receive_record' and model.prorettype = pg_typeof(null::{schema}walpost_event) and other.proacl is not null
        and (starts_with(other.proname, 'walpost_')
-            or other.proname in ('retry_events', 'skip_event', 'open_partition', 'receive_next', 'check_bookmark'))
+            or other.proname in ('retry_events', 'skip_event', 'open_partition', 'receive_next', 'check_bookmark',
+                                 'try_open_partition', 'receive_one', 'retry_one', 'receive_batch'))
   loop
     execute statement;
   end loop;

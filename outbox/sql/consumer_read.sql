@@ -192,6 +192,7 @@ begin
 end $$;
 
 -- walpost_read_record reads a record as outbox.Parse does in Go. The row lacks the headers, which walpost_park adds.
+-- The row of a tombstone without an id is null.
 create or replace function {schema}walpost_read_record(
   consumer text, topic text, partition integer, "offset" bigint, key bytea, value bytea,
   names text[], contents bytea[], record_time timestamptz, any_id boolean
@@ -204,6 +205,9 @@ declare
   layout  bytea := {schema}walpost_header(names, contents, '{schema_version,schemaVersion,schemaversion}');
   fault   text;
 begin
+  if id is null and key is not null and value is null and array_dims(names) is not distinct from array_dims(contents) then
+    return null;
+  end if;
   if kind is null then
     kind := convert_to(regexp_replace(topic, '^.*?outbox\.event\.(?=.)', ''), 'UTF8');
   end if;

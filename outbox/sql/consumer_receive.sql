@@ -1,11 +1,12 @@
--- walpost_result returns the row that the caller gets for an event.
+-- walpost_result returns the row that the caller gets for an event. The reason of an event that has ever failed is failed,
+-- also after a repair has changed the stored one.
 create or replace function {schema}walpost_result(outcome text, e {schema}parked_events, header_names text[], header_values bytea[])
 returns {schema}walpost_event language plpgsql as $$
 begin
   return row(outcome, e.event_id, e.event_type, e.aggregate_type, e.aggregate_id, e.aggregate_version, e.value,
     e.schema_version, e.occurred_at, e.tenant_id, e.traceparent, e.tracestate,
     coalesce(header_names, '{}'), coalesce(header_values, '{}'), e.topic, e.key,
-    case outcome when 'gap' then e.reason end)::{schema}walpost_event;
+    case when e.attempts > 0 then 'failed' else e.reason end)::{schema}walpost_event;
 end $$;
 
 -- walpost_check_call refuses an invalid consumer name, and an isolation level that hides what other instances commit.
@@ -52,14 +53,18 @@ begin
   return reached;
 end $$;
 
--- walpost_check_start refuses an event that would wait for version 1, if the group began its partition above offset 0.
+-- walpost_check_start refuses an aggregate's first event in a partition that the group began above offset 0, if that event would
+-- wait for version 1. A consumer without any position refuses version 1 too, so that the question comes with its deployment.
 create or replace function {schema}walpost_check_start(e {schema}parked_events) returns void language plpgsql as $$
 begin
   perform from {schema}consumer_starts where (consumer, topic, partition) = (e.consumer, e.topic, e.kafka_partition) and began_late;
-  if found then
+  if not found then
+    return;
+  end if;
+  if e.aggregate_version > 1 or not exists (select from {schema}consumer_positions where consumer = e.consumer) then
     raise sqlstate 'WP002' using
-      message = format('record at %s/%s offset %s: its aggregate begins with version %s, and the group began this partition above offset 0, '
-                       'so version 1 may never arrive', e.topic, e.kafka_partition, e.kafka_offset, e.aggregate_version),
+      message = format('record at %s/%s offset %s: the group began this partition above offset 0, '
+                       'so the version 1 of older aggregates may never arrive', e.topic, e.kafka_partition, e.kafka_offset),
       hint = 'Set from_beginning to false to begin each aggregate at the first version that arrives, '
              'or to true to park its events until version 1 arrives.';
   end if;
@@ -98,10 +103,10 @@ begin
     return case when reached >= e.aggregate_version then 'stale' else 'parked' end;
   end if;
   if reached is null then
+    if from_beginning is null then
+      perform {schema}walpost_check_start(e);
+    end if;
     if from_beginning is not false and e.aggregate_version > 1 then
-      if from_beginning is null then
-        perform {schema}walpost_check_start(e);
-      end if;
       reached := {schema}walpost_lock_position(e, 0);
     elsif {schema}walpost_is_too_old(e, replayed) then
       return 'too_old';
@@ -217,6 +222,54 @@ begin
   perform {schema}walpost_resolve(e, 'stale');
 end $$;
 
+-- walpost_receive decides on a record's event, stores the result, and returns the record's row.
+create or replace function {schema}walpost_receive(e {schema}parked_events, header_names text[], header_values bytea[], from_beginning boolean)
+returns {schema}walpost_event language plpgsql as $$
+declare
+  decision record;
+begin
+  if e.event_id is null then
+    return {schema}walpost_result('tombstone', e, null, null);
+  end if;
+  decision := {schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning);
+  if decision.verdict = 'apply' and e.aggregate_version is not null then
+    update {schema}consumer_positions p set version = e.aggregate_version, updated_at = now()
+     where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
+  end if;
+  if decision.verdict in ('apply', 'stale', 'duplicate') then
+    if decision.parked_as is not null and decision.verdict <> 'duplicate' then
+      perform {schema}walpost_resolve(e, decision.verdict);
+      select reason, attempts into e.reason, e.attempts from {schema}parked_events where consumer = e.consumer and event_id = e.event_id;
+    elsif decision.verdict = 'stale' then
+      perform {schema}walpost_keep_stale(e, header_names, header_values);
+    end if;
+    return {schema}walpost_result(decision.verdict, e, header_names, header_values);
+  end if;
+  e.reason := coalesce(decision.parked_as, decision.verdict);
+  if decision.verdict = 'reused' then
+    e.reason := 'failed';
+    e.error := 'another event had this id, and was applied';
+    e.next_attempt_at := 'infinity';
+  end if;
+  perform {schema}walpost_park(e, header_names, header_values);
+  return {schema}walpost_result('gap', e, header_names, header_values);
+end $$;
+
+-- walpost_may_release is true if the aggregate of a received event has unresolved parked events. It then takes the lock
+-- that their release needs.
+create or replace function {schema}walpost_may_release(e {schema}parked_events, outcome text) returns boolean language plpgsql as $$
+begin
+  perform from {schema}parked_events
+   where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and resolved_at is null
+   order by aggregate_version, seq limit 1;
+  if not found then
+    return false;
+  elsif outcome <> 'gap' then -- an event that is parked unblocks nothing
+    perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(e.consumer));
+  end if;
+  return true;
+end $$;
+
 -- receive_record returns a record's event, and then the parked events that it releases. A tombstone without an id has no row.
 -- The caller applies the rows whose outcome is apply, in order and in the same transaction.
 -- A session keeps its plans, so a sequential scan that was chosen for a nearly empty table would later read every parked event.
@@ -227,43 +280,17 @@ create or replace function {schema}receive_record(
 ) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
 declare
   e        {schema}parked_events;
-  decision record;
+  received {schema}walpost_event;
 begin
   perform {schema}walpost_check_call(consumer);
-  if key is not null and value is null and array_dims(header_names) is not distinct from array_dims(header_values)
-     and {schema}walpost_header(header_names, header_values, '{id}') is null then
+  e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
+  received := {schema}walpost_receive(e, header_names, header_values, from_beginning);
+  if received.outcome = 'tombstone' then
     return;
   end if;
-  e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
-  decision := {schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning);
-  if decision.verdict = 'apply' and e.aggregate_version is not null then
-    update {schema}consumer_positions p set version = e.aggregate_version, updated_at = now()
-     where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
-  end if;
-  if decision.verdict in ('apply', 'stale', 'duplicate') then
-    if decision.parked_as is not null and decision.verdict <> 'duplicate' then
-      perform {schema}walpost_resolve(e, decision.verdict);
-    elsif decision.verdict = 'stale' then
-      perform {schema}walpost_keep_stale(e, header_names, header_values);
-    end if;
-    return next {schema}walpost_result(decision.verdict, e, header_names, header_values);
-  else
-    e.reason := coalesce(decision.parked_as, decision.verdict);
-    if decision.verdict = 'reused' then
-      e.reason := 'failed';
-      e.error := 'another event had this id, and was applied';
-      e.next_attempt_at := 'infinity';
-    end if;
-    perform {schema}walpost_park(e, header_names, header_values);
-    return next {schema}walpost_result('gap', e, header_names, header_values);
-  end if;
-  perform from {schema}parked_events p
-   where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and p.resolved_at is null
-   order by p.aggregate_version, p.seq limit 1;
-  if found then
-    if e.reason is null then -- an event that is parked unblocks nothing
-      perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(consumer));
-    end if;
+  received.reason := case received.outcome when 'gap' then received.reason end;
+  return next received;
+  if {schema}walpost_may_release(e, received.outcome) then
     return query select * from {schema}walpost_release(e, retrying => false);
   end if;
 end $$;

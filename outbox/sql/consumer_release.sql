@@ -42,13 +42,11 @@ begin
   return null;
 end $$;
 
--- walpost_decide_parked decides on an aggregate's next parked event: apply, duplicate, stale, or gap if it must go on waiting.
+-- walpost_decide_parked decides on a parked event that lacks no earlier version: apply, duplicate, stale, or gap if it must go on waiting.
 -- It records the id of an event that is to be applied.
 create or replace function {schema}walpost_decide_parked(e {schema}parked_events, reached bigint) returns text language plpgsql as $$
 begin
-  if reached < e.aggregate_version - 1 then
-    return 'gap';
-  elsif reached >= e.aggregate_version then
+  if reached >= e.aggregate_version then
     perform from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
     return case when found then 'duplicate' else 'stale' end;
   end if;
@@ -61,9 +59,9 @@ begin
   return case e.reason when 'gap' then 'apply' else 'gap' end; -- a reused id waits until continue_at sets the reason gap
 end $$;
 
--- walpost_release resolves and returns the parked events of e's aggregate in order, as far as they are ready.
--- The caller holds them in memory and applies them in one transaction, so after 1000 events or 16 MiB the rest is left to later calls.
-create or replace function {schema}walpost_release(e {schema}parked_events, retrying boolean)
+-- walpost_release_up_to resolves and returns the parked events of e's aggregate in order, as far as they are ready. After room
+-- events or 16 MiB, which the caller holds in memory, the next event only becomes due, and its row has that outcome.
+create or replace function {schema}walpost_release_up_to(e {schema}parked_events, retrying boolean, room integer)
 returns setof {schema}walpost_event language plpgsql as $$
 declare
   head         {schema}parked_events;
@@ -77,18 +75,21 @@ begin
   loop
     head := {schema}walpost_lock_next(e, retrying, from_seq, from_version);
     exit when head.event_id is null;
-    if released = 1000 or bytes >= 16 * 1024 * 1024 then
-      update {schema}parked_events set next_attempt_at = now() where consumer = e.consumer and event_id = head.event_id;
-      exit;
-    end if;
-    released := released + 1;
-    bytes := bytes + coalesce(octet_length(head.key), 0) + coalesce(octet_length(head.value), 0) + octet_length(head.headers::text);
     if head.aggregate_version is null then
       from_seq := head.seq;
     else
       from_version := head.aggregate_version;
       reached := coalesce(reached, {schema}walpost_lock_position(e, null), {schema}walpost_lock_position(e, from_version - 1));
     end if;
+    exit when reached < head.aggregate_version - 1;
+    if released = room or bytes >= 16 * 1024 * 1024 then
+      update {schema}parked_events set next_attempt_at = now() where consumer = e.consumer and event_id = head.event_id;
+      head.value := null;
+      return next {schema}walpost_result('due', head, null, null);
+      exit;
+    end if;
+    released := released + 1;
+    bytes := bytes + coalesce(octet_length(head.key), 0) + coalesce(octet_length(head.value), 0) + octet_length(head.headers::text);
     outcome := {schema}walpost_decide_parked(head, reached);
     exit when outcome = 'gap';
     reached := greatest(reached, head.aggregate_version);
@@ -98,6 +99,18 @@ begin
   end loop;
   update {schema}consumer_positions set version = reached, updated_at = now()
    where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and version < reached;
+end $$;
+
+-- walpost_release returns the rows of receive_record and retry_parked for up to 1000 released events.
+create or replace function {schema}walpost_release(e {schema}parked_events, retrying boolean)
+returns setof {schema}walpost_event language plpgsql as $$
+declare
+  released {schema}walpost_event;
+begin
+  for released in select * from {schema}walpost_release_up_to(e, retrying, 1000) where outcome <> 'due' loop
+    released.reason := null;
+    return next released;
+  end loop;
 end $$;
 
 -- walpost_due lists the parked events whose next attempt is due, and whether a missing version or an earlier event blocks them.
@@ -158,10 +171,10 @@ begin
   end loop;
 end $$;
 
--- retry_parked returns the events of one aggregate that is due, as rows of receive_record, or no rows if none is due.
--- Its query finds candidates, and walpost_release decides. The loop usually ends at its first row, so the settings
+-- walpost_retry releases the events of one aggregate that is due, or only the first of them. It has no rows if none is due.
+-- Its query finds candidates, and the release decides. The loop usually ends at its first row, so the settings
 -- keep the planner from preparing to read all rows. Of the waiting events, those that a repair has just made due come first.
-create or replace function {schema}retry_parked(consumer text) returns setof {schema}walpost_event language plpgsql rows 1
+create or replace function {schema}walpost_retry(consumer text, only_first boolean) returns setof {schema}walpost_event language plpgsql rows 1
 set jit = off set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off as $$
 declare
   e {schema}parked_events;
@@ -176,10 +189,19 @@ begin
       where reason in ('gap', 'held') and not blocked order by next_attempt_at desc)
   loop
     perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(consumer));
-    return query select * from {schema}walpost_release(e, retrying => true);
+    if only_first then
+      return query select * from {schema}walpost_release_up_to(e, retrying => true, room => 1);
+    else
+      return query select * from {schema}walpost_release(e, retrying => true);
+    end if;
     if found then
       return;
     end if;
   end loop;
   perform {schema}walpost_postpone_blocked(consumer, false);
 end $$;
+
+-- retry_parked returns the events of one aggregate that is due, as rows of receive_record, or no rows if none is due.
+create or replace function {schema}retry_parked(consumer text) returns setof {schema}walpost_event language sql rows 1 as $$
+  select * from {schema}walpost_retry(consumer, only_first => false)
+$$;

@@ -216,7 +216,7 @@ func askToContinue(in io.Reader, out io.Writer) bool {
 // printScript prints a script, and optionally that of a consumer after it.
 func printScript(a *command.App, sql string, withConsumer bool) error {
 	if withConsumer {
-		consumer, err := setup.ConsumerScript()
+		consumer, err := setup.ConsumerScript("")
 		if err != nil {
 			return err
 		}

@@ -16,7 +16,7 @@ import (
 
 func TestConsumerScriptBesideForeignProcessedEvents(t *testing.T) {
 	t.Parallel()
-	script, err := ConsumerScript()
+	script, err := ConsumerScript("")
 	must.OK(t, err)
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	conn := testkit.Connect(t, dsn)
@@ -35,7 +35,7 @@ func TestConsumerScriptBesideForeignProcessedEvents(t *testing.T) {
 // TestConsumerScriptBesideARunningConsumer runs the script between a consumer's locks on its bookmark and on the parked events.
 func TestConsumerScriptBesideARunningConsumer(t *testing.T) {
 	t.Parallel()
-	script, err := ConsumerScript()
+	script, err := ConsumerScript("")
 	must.OK(t, err)
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	migration := testkit.Connect(t, dsn)
@@ -58,7 +58,7 @@ func TestConsumerScriptBesideARunningConsumer(t *testing.T) {
 // TestConsumerTablesUnderDefaultPrivileges covers the printed script, the library, and the manual's statement for other tables.
 func TestConsumerTablesUnderDefaultPrivileges(t *testing.T) {
 	t.Parallel()
-	script, err := ConsumerScript()
+	script, err := ConsumerScript("")
 	must.OK(t, err)
 	onServers(t, nil, func(t *testing.T, s setup) {
 		conn, err := pgx.ConnectConfig(t.Context(), s.config(t, "postgres", pgserver.Superuser))

@@ -89,9 +89,9 @@ const keepNewerVersionSQL = `if exists (select from pg_proc join pg_class on rel
 end if`
 
 // ConsumerScript returns the SQL that a consumer needs in its own database. It upgrades the tables of an older
-// version, and leaves those of a newer one alone.
-func ConsumerScript() (string, error) {
-	options := outbox.SchemaOptions{Parts: outbox.Consumption}
+// version, and leaves those of a newer one alone. A schema qualifies the names in its functions, and must be first in the search path.
+func ConsumerScript(schema string) (string, error) {
+	options := outbox.SchemaOptions{Parts: outbox.Consumption, Schema: schema}
 	statements, err := outbox.Statements(options)
 	if err != nil {
 		return "", err

@@ -46,7 +46,7 @@ func TestOutboxScriptCreatesOrAdopts(t *testing.T) {
 
 func TestConsumerScriptUpgradesEveryOlderVersion(t *testing.T) {
 	t.Parallel()
-	script, err := ConsumerScript()
+	script, err := ConsumerScript("")
 	must.OK(t, err)
 	files, err := outbox.FS(outbox.SchemaOptions{Parts: outbox.Consumption})
 	must.OK(t, err)
@@ -72,7 +72,7 @@ func TestConsumerScriptUpgradesEveryOlderVersion(t *testing.T) {
 
 func TestConsumerScriptKeepsNewerVersionAndTimeout(t *testing.T) {
 	t.Parallel()
-	script, err := ConsumerScript()
+	script, err := ConsumerScript("")
 	must.OK(t, err)
 	conn := testkit.Connect(t, testkit.Postgres(t, 0).NewDB(t))
 	testkit.ExecOn(t, conn, "begin; set local lock_timeout = '7min';"+script)

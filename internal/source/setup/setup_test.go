@@ -247,7 +247,7 @@ func TestConsumerSQLUpgrades(t *testing.T) {
 	t.Parallel()
 	onServers(t, nil, func(t *testing.T, s setup) {
 		s.database(t, "billing")
-		sql, err := ConsumerScript()
+		sql, err := ConsumerScript("")
 		must.OK(t, err)
 		conn, err := pgx.ConnectConfig(t.Context(), s.config(t, "billing", pgserver.Superuser))
 		must.OK(t, err)

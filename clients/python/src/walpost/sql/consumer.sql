@@ -1,10 +1,29 @@
 -- Generated from outbox/sql. Do not edit.
--- The tables that let a consumer apply each event once, version 14. Run this script in the database
+-- The tables that let a consumer apply each event once, version 15. Run this script in the database
 -- that each consumer writes to, which need not be the outbox database. It is safe to run again.
+--
+-- The tables and functions go into the first schema of the search path, and need that path. After
+--   set walpost.schema = 'inbox';
+-- they go into that schema instead, which is created if it is missing, and work with any search path.
+do $walpost_schema$
+declare
+  target       text := nullif(current_setting('walpost.schema', true), '');
+  callers_path text := current_setting('search_path');
+begin
+  if target ~ '[''"$\\%{}]' or octet_length(target) > 63 then
+    raise invalid_name using message = format('walpost cannot use the schema %I', target),
+      hint = 'Choose a name of at most 63 bytes, without quotes, braces, backslashes, dollar signs or percent signs.';
+  elsif target is not null then
+    if to_regnamespace(quote_ident(target)) is null then
+      execute format('create schema %I', target);
+    end if;
+    perform set_config('search_path', quote_ident(target), true);
+  end if;
+  execute replace($walpost_script$
 do $walpost__$ declare callers_timeout text := current_setting('lock_timeout'); begin
 -- A newer version's functions also serve older consumers.
 if exists (select from pg_proc join pg_class on relnamespace = pronamespace
-            where pg_class.oid = to_regclass('processed_events') and proname = 'walpost_version_15') then
+            where pg_class.oid = to_regclass('processed_events') and proname = 'walpost_version_16') then
   return;
 end if;
 
@@ -22,14 +41,14 @@ do $walpost$ begin
 end $walpost$;
 
 do $walpost_$ begin if not exists (select where to_regclass('processed_events') is not null) then
-create table processed_events (
+create table {schema}processed_events (
   consumer     text,
   event_id     uuid,
   processed_at timestamptz not null default clock_timestamp(),
   primary key (consumer, event_id)
 );
-create index on processed_events using brin (processed_at);
-create table consumer_positions (
+create index on {schema}processed_events using brin (processed_at);
+create table {schema}consumer_positions (
   consumer       text,
   aggregate_type text,
   aggregate_id   text,
@@ -37,7 +56,7 @@ create table consumer_positions (
   updated_at     timestamptz not null default now(),
   primary key (consumer, aggregate_type, aggregate_id)
 ) with (fillfactor = 70);
-create table parked_events (
+create table {schema}parked_events (
   seq               bigint generated always as identity,
   consumer          text,
   event_id          uuid,
@@ -66,12 +85,12 @@ create table parked_events (
   resolution        text,
   primary key (consumer, event_id)
 );
-create index on parked_events (consumer, aggregate_type, aggregate_id, aggregate_version, seq) where resolved_at is null;
-create table consumer_floors (
+create index on {schema}parked_events (consumer, aggregate_type, aggregate_id, aggregate_version, seq) where resolved_at is null;
+create table {schema}consumer_floors (
   consumer text primary key,
   floor    timestamptz not null
 );
-create table consumer_starts (
+create table {schema}consumer_starts (
   consumer     text,
   topic        text,
   partition    integer,
@@ -87,7 +106,7 @@ declare
   command  text;
 begin
   for command in
-    with created as (select to_regclass(name)::oid as oid from unnest(array['processed_events', 'consumer_positions', 'parked_events', 'consumer_floors', 'consumer_starts']) name except select unnest(existing))
+    with created as (select to_regclass(name)::oid as oid from unnest(array['{schema}processed_events', '{schema}consumer_positions', '{schema}parked_events', '{schema}consumer_floors', '{schema}consumer_starts']) name except select unnest(existing))
     select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
       from pg_class, aclexplode(relacl)
      where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
@@ -104,11 +123,11 @@ end if; end $walpost_$;
 lock table consumer_starts;
 
 -- The remaining statements also upgrade outdated objects.
-alter table parked_events add column if not exists next_attempt_at timestamptz not null default now() + interval '1 minute';
+alter table {schema}parked_events add column if not exists next_attempt_at timestamptz not null default now() + interval '1 minute';
 do $walpost$ begin
-  perform set_config('walpost.existing', array(select to_regclass(name)::oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name)::text, false);
+  perform set_config('walpost.existing', array(select to_regclass(name)::oid from unnest(array['{schema}consumer_groups', '{schema}consumer_health', '{schema}consumer_failures']) name)::text, false);
 end $walpost$;
-create table if not exists consumer_groups (
+create table if not exists {schema}consumer_groups (
   consumer    text primary key,
   kafka_group text not null,
   since       timestamptz not null default now()
@@ -119,7 +138,7 @@ declare
   command  text;
 begin
   for command in
-    with created as (select to_regclass(name)::oid as oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name except select unnest(existing))
+    with created as (select to_regclass(name)::oid as oid from unnest(array['{schema}consumer_groups', '{schema}consumer_health', '{schema}consumer_failures']) name except select unnest(existing))
     select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
       from pg_class, aclexplode(relacl)
      where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
@@ -131,55 +150,57 @@ begin
   perform set_config('walpost.existing', '', false);
 end $walpost$;
 -- begun counts the attempts whose result is unknown.
-alter table parked_events add column if not exists begun integer not null default 0;
+alter table {schema}parked_events add column if not exists begun integer not null default 0;
 -- The positions of aggregates whose events are older than the column positions may have been deleted.
 do $$ begin
-  lock table parked_events, consumer_floors in access exclusive mode; -- in the order of consumers
-  alter table consumer_floors add column positions timestamptz;
-  update consumer_floors set positions = floor;
+  lock table {schema}parked_events, {schema}consumer_floors in access exclusive mode; -- in the order of consumers
+  alter table {schema}consumer_floors add column positions timestamptz;
+  update {schema}consumer_floors set positions = floor;
 exception when duplicate_column then
 end $$;
 -- Version 4 exists with and without this column.
-alter table parked_events add column if not exists begun integer not null default 0;
+alter table {schema}parked_events add column if not exists begun integer not null default 0;
 -- failing and failing_since identify the event whose handler fails, so that a restart does not reset its timer.
-alter table consumer_starts add column if not exists failing_since timestamptz, add column if not exists failing uuid;
+alter table {schema}consumer_starts add column if not exists failing_since timestamptz, add column if not exists failing uuid;
 -- walpost_event is a row of receive_record and retry_parked.
 do $$ begin
-  create type walpost_event as (
+  create type {schema}walpost_event as (
     outcome text, event_id uuid, event_type text, aggregate_type text, aggregate_id text, aggregate_version bigint, payload bytea,
     schema_version integer, occurred_at timestamptz, tenant_id text, traceparent text, tracestate text,
     header_names text[], header_values bytea[], topic text, key bytea, reason text
   );
 exception when duplicate_object then
 end $$;
-create index if not exists parked_events_failed_idx on parked_events (consumer, next_attempt_at)
+create index if not exists parked_events_failed_idx on {schema}parked_events (consumer, next_attempt_at)
  where resolved_at is null and reason = 'failed';
 -- next_offset is a copy of the group's offset, which outlives Kafka's. sample_offset and sample_checksum identify a record
 -- that was read, and so reveal a recreated topic. workers is the crash guard's state for concurrent handlers.
-alter table consumer_starts
+alter table {schema}consumer_starts
   add column if not exists next_offset bigint,
   add column if not exists sample_offset bigint,
   add column if not exists sample_checksum bigint,
   add column if not exists workers jsonb;
-create index if not exists parked_events_arrival_idx on parked_events (consumer, aggregate_type, aggregate_id, seq)
+create index if not exists parked_events_arrival_idx on {schema}parked_events (consumer, aggregate_type, aggregate_id, seq)
  where resolved_at is null;
-create index if not exists parked_events_waiting_idx on parked_events (consumer, next_attempt_at)
+create index if not exists parked_events_waiting_idx on {schema}parked_events (consumer, next_attempt_at)
  where resolved_at is null and reason in ('gap', 'held');
-create index if not exists parked_events_stale_idx on parked_events (consumer, resolved_at) where resolution = 'stale';
+create index if not exists parked_events_stale_idx on {schema}parked_events (consumer, resolved_at) where resolution = 'stale';
 -- This function is never called. It is created last, and so marks its version as complete.
-create or replace function walpost_version_12() returns void language sql as '';
+create or replace function {schema}walpost_version_12() returns void language sql as '';
 -- first_offset and first_checksum identify the first record that a consumer read, if it began after the partition's start.
 -- It rewinds no further, because it cannot deduplicate the earlier records.
-alter table consumer_starts
+alter table {schema}consumer_starts
   add column if not exists first_offset bigint,
   add column if not exists first_checksum bigint;
 -- This function is never called. It is created last, and so marks its version as complete.
-create or replace function walpost_version_13() returns void language sql as '';
+create or replace function {schema}walpost_version_13() returns void language sql as '';
 -- began_late is true if the partition's first bookmark was above offset 0, so the group may never read some aggregates' version 1.
-alter table consumer_starts add column if not exists began_late boolean not null default false;
+alter table {schema}consumer_starts add column if not exists began_late boolean not null default false;
+-- This function is never called. It is created last, and so marks its version as complete.
+create or replace function {schema}walpost_version_14() returns void language sql as '';
 -- walpost_valid_utf8 replaces the bytes that are not UTF-8 with U+FFFD: each byte, or each run of them.
 -- Like all functions whose names begin with walpost_, it is a step of receive_record and its companions.
-create or replace function walpost_valid_utf8(bytes bytea, each_byte boolean) returns bytea language sql strict as $$
+create or replace function {schema}walpost_valid_utf8(bytes bytea, each_byte boolean) returns bytea language sql strict as $$
   select decode(coalesce(string_agg(case when valid then hex else 'efbfbd' end, '' order by n), ''), 'hex')
     from (select n, hex, valid, lag(valid, 1, true) over (order by n) as follows_valid
             from regexp_matches(encode(bytes, 'hex'),
@@ -191,18 +212,18 @@ create or replace function walpost_valid_utf8(bytes bytea, each_byte boolean) re
    where valid or each_byte or follows_valid
 $$;
 -- walpost_text converts any bytes to text. It drops NUL bytes, and replaces what is not UTF-8.
-create or replace function walpost_text(bytes bytea) returns text language plpgsql strict as $$
+create or replace function {schema}walpost_text(bytes bytea) returns text language plpgsql strict as $$
 begin
   return convert_from(bytes, 'UTF8');
 exception
   when character_not_in_repertoire then
     bytes := decode(replace(replace(encode(bytes, 'escape'), '\\', '\134'), '\000', ''), 'escape');
-    return walpost_text(walpost_valid_utf8(bytes, each_byte => false));
+    return {schema}walpost_text({schema}walpost_valid_utf8(bytes, each_byte => false));
   when untranslatable_character then -- the database's encoding lacks a character
     return encode(bytes, 'escape');
 end $$;
 -- walpost_key converts a name to text that fits into an index, or else returns the hash of the name's source.
-create or replace function walpost_key(name bytea, source bytea, longest integer) returns text language plpgsql strict as $$
+create or replace function {schema}walpost_key(name bytea, source bytea, longest integer) returns text language plpgsql strict as $$
 begin
   if length(name) <= longest then
     begin
@@ -214,14 +235,14 @@ begin
 end $$;
 -- walpost_json_string decodes a JSON string, also one with NULs or lone surrogates, which PostgreSQL refuses.
 -- It returns null for invalid JSON.
-create or replace function walpost_json_string(quoted bytea) returns bytea language plpgsql strict as $$
+create or replace function {schema}walpost_json_string(quoted bytea) returns bytea language plpgsql strict as $$
 declare
   literal text;
 begin
   if encode(quoted, 'escape') ~ '^"[^"\\\x01-\x1f]*"$' then -- ASCII without escapes
     return substr(quoted, 2, length(quoted) - 2);
   end if;
-  literal := convert_from(walpost_valid_utf8(quoted, each_byte => true), 'UTF8')::json::text;
+  literal := convert_from({schema}walpost_valid_utf8(quoted, each_byte => true), 'UTF8')::json::text;
   literal := replace(literal, '\\', '\u005c'); -- every remaining backslash begins an escape
   -- Surrogate pairs are spelled with \U while the lone surrogates are replaced.
   literal := regexp_replace(literal, '\\u(d[89ab]..)\\u(d[c-f]..)', '\\U\1\\U\2', 'gi');
@@ -232,7 +253,7 @@ exception when data_exception or feature_not_supported then
   return null;
 end $$;
 -- walpost_json_payload returns the payload of {"schema": ..., "payload": ...} as it is spelled, and null for anything else.
-create or replace function walpost_json_payload(envelope bytea) returns bytea language plpgsql strict as $$
+create or replace function {schema}walpost_json_payload(envelope bytea) returns bytea language plpgsql strict as $$
 declare
   masked text;
 begin
@@ -249,21 +270,21 @@ exception when data_exception or program_limit_exceeded then
   return null;
 end $$;
 -- walpost_unwrap takes a key or a header out of the JSON that a converter made of it. Other bytes are returned as they are.
-create or replace function walpost_unwrap(bytes bytea) returns bytea language plpgsql strict as $$
+create or replace function {schema}walpost_unwrap(bytes bytea) returns bytea language plpgsql strict as $$
 declare
   payload bytea;
 begin
   if substr(bytes, 1, 1) = '{' then
-    payload := walpost_json_payload(bytes);
+    payload := {schema}walpost_json_payload(bytes);
     bytes := case when payload = 'null' then '' else coalesce(payload, bytes) end;
   end if;
   if substr(bytes, 1, 1) = '"' then
-    return coalesce(walpost_json_string(bytes), bytes);
+    return coalesce({schema}walpost_json_string(bytes), bytes);
   end if;
   return bytes;
 end $$;
 -- walpost_header returns the first header with a value, trying the aliases in order. An empty value counts, and yields null.
-create or replace function walpost_header(header_names text[], header_values bytea[], aliases text[])
+create or replace function {schema}walpost_header(header_names text[], header_values bytea[], aliases text[])
 returns bytea language plpgsql strict as $$
 declare
   name text;
@@ -273,14 +294,14 @@ begin
     continue when name <> all (header_names);
     foreach i in array array_positions(header_names, name) loop
       if header_values[i] is not null then
-        return nullif(walpost_unwrap(header_values[i]), '');
+        return nullif({schema}walpost_unwrap(header_values[i]), '');
       end if;
     end loop;
   end loop;
   return null;
 end $$;
 -- walpost_number reads a decimal number within the bounds, and returns null for anything else.
-create or replace function walpost_number(bytes bytea, lowest bigint, highest bigint) returns bigint language plpgsql strict as $$
+create or replace function {schema}walpost_number(bytes bytea, lowest bigint, highest bigint) returns bigint language plpgsql strict as $$
 declare
   digits text := encode(bytes, 'escape');
 begin
@@ -291,7 +312,7 @@ begin
 end $$;
 -- walpost_time reads RFC 3339, PostgreSQL's own format, or Debezium's microseconds, and returns null for anything else.
 -- A plain cast would also accept words such as "now", and depend on the session's time zone.
-create or replace function walpost_time(bytes bytea) returns timestamptz language plpgsql strict as $$
+create or replace function {schema}walpost_time(bytes bytea) returns timestamptz language plpgsql strict as $$
 declare
   spelled text := encode(bytes, 'escape');
   part    text[];
@@ -306,7 +327,7 @@ begin
   part := regexp_match(spelled, '^(\d{4})-(\d\d)-(\d\d)(?:T| +)((?:[01]?\d|2[0-3]):[0-5]\d:[0-5]\d)(?:[.,](\d+))?'
                                 '(?:Z|([+-])([01]\d|2[0-4])(?::([0-5]\d|60))?(?::([0-5]\d|60))?)$');
   if part is null or spelled ~ 'T.*[+-]..(:..:..)?$' then -- an offset of RFC 3339 has hours and minutes
-    micros := walpost_number(bytes, 1000000000000001, 99999999999999999);
+    micros := {schema}walpost_number(bytes, 1000000000000001, 99999999999999999);
     return to_timestamp(micros / 1000000) + micros % 1000000 * interval '1 microsecond';
   end if;
   clock := make_date(coalesce(nullif(part[1]::integer, 0), -1), part[2]::integer, part[3]::integer)
@@ -319,16 +340,16 @@ exception when data_exception then -- a day that the month lacks
 end $$;
 -- walpost_dated returns the event with a backfill's row time in place of a missing occurred_at.
 -- That time counts for the event's age, but is neither stored nor returned to the caller.
-create or replace function walpost_dated(e parked_events, header_names text[], header_values bytea[])
-returns parked_events language plpgsql as $$
+create or replace function {schema}walpost_dated(e {schema}parked_events, header_names text[], header_values bytea[])
+returns {schema}parked_events language plpgsql as $$
 begin
   if e.occurred_at is null and header_names @> '{walpost-row-time}' then
-    e.occurred_at := walpost_time(walpost_header(header_names, header_values, '{walpost-row-time}'));
+    e.occurred_at := {schema}walpost_time({schema}walpost_header(header_names, header_values, '{walpost-row-time}'));
   end if;
   return e;
 end $$;
 -- walpost_uuid reads a UUID: plain, without hyphens, in brackets or as a URN. It returns null for anything else.
-create or replace function walpost_uuid(bytes bytea) returns uuid language plpgsql strict as $$
+create or replace function {schema}walpost_uuid(bytes bytea) returns uuid language plpgsql strict as $$
 declare
   spelled text := encode(case length(bytes) when 38 then substr(bytes, 2, 36) else bytes end, 'escape');
 begin
@@ -344,7 +365,7 @@ begin
   return case spelled when repeat('0', 32) then repeat('f', 32) else spelled end::uuid; -- in Go, the nil UUID means no id
 end $$;
 -- walpost_hashed_id returns the UUID of version 8 that stands for an id that is not a UUID.
-create or replace function walpost_hashed_id(aggregate_type text, aggregate_id text, id bytea) returns uuid language plpgsql strict as $$
+create or replace function {schema}walpost_hashed_id(aggregate_type text, aggregate_id text, id bytea) returns uuid language plpgsql strict as $$
 declare
   part  bytea;
   parts bytea := '';
@@ -359,18 +380,22 @@ begin
   return encode(hash, 'hex')::uuid;
 end $$;
 -- walpost_read_record reads a record as outbox.Parse does in Go. The row lacks the headers, which walpost_park adds.
-create or replace function walpost_read_record(
+-- The row of a tombstone without an id is null.
+create or replace function {schema}walpost_read_record(
   consumer text, topic text, partition integer, "offset" bigint, key bytea, value bytea,
   names text[], contents bytea[], record_time timestamptz, any_id boolean
-) returns parked_events language plpgsql as $$
+) returns {schema}parked_events language plpgsql as $$
 declare
-  e       parked_events;
-  id      bytea := walpost_header(names, contents, '{id}');
-  kind    bytea := walpost_header(names, contents, '{aggregate_type,aggregateType,aggregatetype}');
-  version bytea := walpost_header(names, contents, '{aggregate_version,aggregateVersion,aggregateversion}');
-  layout  bytea := walpost_header(names, contents, '{schema_version,schemaVersion,schemaversion}');
+  e       {schema}parked_events;
+  id      bytea := {schema}walpost_header(names, contents, '{id}');
+  kind    bytea := {schema}walpost_header(names, contents, '{aggregate_type,aggregateType,aggregatetype}');
+  version bytea := {schema}walpost_header(names, contents, '{aggregate_version,aggregateVersion,aggregateversion}');
+  layout  bytea := {schema}walpost_header(names, contents, '{schema_version,schemaVersion,schemaversion}');
   fault   text;
 begin
+  if id is null and key is not null and value is null and array_dims(names) is not distinct from array_dims(contents) then
+    return null;
+  end if;
   if kind is null then
     kind := convert_to(regexp_replace(topic, '^.*?outbox\.event\.(?=.)', ''), 'UTF8');
   end if;
@@ -381,19 +406,19 @@ begin
   e.key := key;
   e.value := value;
   e.record_time := case when isfinite(record_time) then record_time end;
-  e.aggregate_type := walpost_key(kind, kind, 255);
-  e.aggregate_id := coalesce(walpost_key(walpost_unwrap(key), key, 2048), '');
-  e.aggregate_version := case when e.aggregate_id <> '' then walpost_number(version, 1, 9223372036854775807) end;
-  e.schema_version := coalesce(walpost_number(layout, 1, 2147483647), 1);
-  e.occurred_at := walpost_time(walpost_header(names, contents, '{occurred_at,occurredAt,occurredat}'));
-  e.event_type := coalesce(walpost_text(
-    walpost_header(names, contents, '{event_type,eventType,eventtype,type,ce_type,event-type}')), '');
-  e.tenant_id := nullif(walpost_text(walpost_header(names, contents, '{tenant_id,tenantId,tenant}')), '');
-  e.traceparent := nullif(walpost_text(walpost_header(names, contents, '{traceparent}')), '');
-  e.tracestate := nullif(walpost_text(walpost_header(names, contents, '{tracestate}')), '');
-  e.event_id := walpost_uuid(id);
+  e.aggregate_type := {schema}walpost_key(kind, kind, 255);
+  e.aggregate_id := coalesce({schema}walpost_key({schema}walpost_unwrap(key), key, 2048), '');
+  e.aggregate_version := case when e.aggregate_id <> '' then {schema}walpost_number(version, 1, 9223372036854775807) end;
+  e.schema_version := coalesce({schema}walpost_number(layout, 1, 2147483647), 1);
+  e.occurred_at := {schema}walpost_time({schema}walpost_header(names, contents, '{occurred_at,occurredAt,occurredat}'));
+  e.event_type := coalesce({schema}walpost_text(
+    {schema}walpost_header(names, contents, '{event_type,eventType,eventtype,type,ce_type,event-type}')), '');
+  e.tenant_id := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{tenant_id,tenantId,tenant}')), '');
+  e.traceparent := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{traceparent}')), '');
+  e.tracestate := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{tracestate}')), '');
+  e.event_id := {schema}walpost_uuid(id);
   if e.event_id is null and any_id then
-    e.event_id := walpost_hashed_id(e.aggregate_type, e.aggregate_id, id);
+    e.event_id := {schema}walpost_hashed_id(e.aggregate_type, e.aggregate_id, id);
   end if;
   if topic is null or partition is null or "offset" is null then
     fault := 'its place is incomplete. Pass its topic, partition and offset';
@@ -408,17 +433,18 @@ begin
   end if;
   raise invalid_parameter_value using message = format('record at %s/%s offset %s: %s', topic, partition, "offset", fault);
 end $$;
--- walpost_result returns the row that the caller gets for an event.
-create or replace function walpost_result(outcome text, e parked_events, header_names text[], header_values bytea[])
-returns walpost_event language plpgsql as $$
+-- walpost_result returns the row that the caller gets for an event. The reason of an event that has ever failed is failed,
+-- also after a repair has changed the stored one.
+create or replace function {schema}walpost_result(outcome text, e {schema}parked_events, header_names text[], header_values bytea[])
+returns {schema}walpost_event language plpgsql as $$
 begin
   return row(outcome, e.event_id, e.event_type, e.aggregate_type, e.aggregate_id, e.aggregate_version, e.value,
     e.schema_version, e.occurred_at, e.tenant_id, e.traceparent, e.tracestate,
     coalesce(header_names, '{}'), coalesce(header_values, '{}'), e.topic, e.key,
-    case outcome when 'gap' then e.reason end)::walpost_event;
+    case when e.attempts > 0 then 'failed' else e.reason end)::{schema}walpost_event;
 end $$;
 -- walpost_check_call refuses an invalid consumer name, and an isolation level that hides what other instances commit.
-create or replace function walpost_check_call(consumer text) returns void language plpgsql as $$
+create or replace function {schema}walpost_check_call(consumer text) returns void language plpgsql as $$
 begin
   if consumer is null or btrim(consumer) = '' or octet_length(consumer) > 255 then
     raise invalid_parameter_value using message = 'the consumer''s name must have 1 to 255 bytes';
@@ -428,12 +454,12 @@ begin
   end if;
 end $$;
 -- walpost_is_too_old is true if a sweep may have deleted the row that would show the event as applied.
-create or replace function walpost_is_too_old(e parked_events, replayed boolean) returns boolean language plpgsql as $$
+create or replace function {schema}walpost_is_too_old(e {schema}parked_events, replayed boolean) returns boolean language plpgsql as $$
 declare
   bound timestamptz;
 begin
   select case when e.aggregate_version is null then floor else positions end into bound
-    from consumer_floors where consumer = e.consumer;
+    from {schema}consumer_floors where consumer = e.consumer;
   if bound is null then
     return false;
   elsif substr(e.event_id::text, 15, 1) = '7' then -- the id begins with its time in milliseconds
@@ -443,44 +469,48 @@ begin
 end $$;
 -- walpost_lock_position locks the position of the event's aggregate, and returns its version.
 -- An aggregate without a position gets the initial one, unless that is null.
-create or replace function walpost_lock_position(e parked_events, initial bigint) returns bigint language plpgsql as $$
+create or replace function {schema}walpost_lock_position(e {schema}parked_events, initial bigint) returns bigint language plpgsql as $$
 declare
   reached bigint;
 begin
   if initial is null then
-    select version into reached from consumer_positions
+    select version into reached from {schema}consumer_positions
      where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) for update;
   else
-    insert into consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
+    insert into {schema}consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
     values (e.consumer, e.aggregate_type, e.aggregate_id, initial)
     on conflict (consumer, aggregate_type, aggregate_id) do update set version = p.version
     returning version into reached;
   end if;
   return reached;
 end $$;
--- walpost_check_start refuses an event that would wait for version 1, if the group began its partition above offset 0.
-create or replace function walpost_check_start(e parked_events) returns void language plpgsql as $$
+-- walpost_check_start refuses an aggregate's first event in a partition that the group began above offset 0, if that event would
+-- wait for version 1. A consumer without any position refuses version 1 too, so that the question comes with its deployment.
+create or replace function {schema}walpost_check_start(e {schema}parked_events) returns void language plpgsql as $$
 begin
-  perform from consumer_starts where (consumer, topic, partition) = (e.consumer, e.topic, e.kafka_partition) and began_late;
-  if found then
+  perform from {schema}consumer_starts where (consumer, topic, partition) = (e.consumer, e.topic, e.kafka_partition) and began_late;
+  if not found then
+    return;
+  end if;
+  if e.aggregate_version > 1 or not exists (select from {schema}consumer_positions where consumer = e.consumer) then
     raise sqlstate 'WP002' using
-      message = format('record at %s/%s offset %s: its aggregate begins with version %s, and the group began this partition above offset 0, '
-                       'so version 1 may never arrive', e.topic, e.kafka_partition, e.kafka_offset, e.aggregate_version),
+      message = format('record at %s/%s offset %s: the group began this partition above offset 0, '
+                       'so the version 1 of older aggregates may never arrive', e.topic, e.kafka_partition, e.kafka_offset),
       hint = 'Set from_beginning to false to begin each aggregate at the first version that arrives, '
              'or to true to park its events until version 1 arrives.';
   end if;
 end $$;
 -- walpost_follows_unversioned is true if the earliest parked event of e's aggregate has no version. It then locks that event,
 -- and so waits for an instance that is releasing the aggregate.
-create or replace function walpost_follows_unversioned(e parked_events) returns boolean language plpgsql as $$
+create or replace function {schema}walpost_follows_unversioned(e {schema}parked_events) returns boolean language plpgsql as $$
 declare
   unversioned boolean;
 begin
-  select aggregate_version is null into unversioned from parked_events
+  select aggregate_version is null into unversioned from {schema}parked_events
    where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
      and resolved_at is null and reason <> 'too_old' order by seq limit 1;
   if unversioned then
-    select aggregate_version is null into unversioned from parked_events
+    select aggregate_version is null into unversioned from {schema}parked_events
      where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
        and resolved_at is null and reason <> 'too_old' order by seq limit 1 for share;
   end if;
@@ -488,103 +518,103 @@ begin
 end $$;
 -- walpost_decide_versioned decides on an event with a version and a new id: apply, stale, parked, too_old, held or gap.
 -- An aggregate's first version is held behind an event without one, which may be its version 0.
-create or replace function walpost_decide_versioned(e parked_events, parked_as text, replayed boolean, from_beginning boolean)
+create or replace function {schema}walpost_decide_versioned(e {schema}parked_events, parked_as text, replayed boolean, from_beginning boolean)
 returns text language plpgsql as $$
 declare
   held    boolean := false;
   reached bigint;
 begin
   if e.aggregate_version = 1 then -- parked rows are locked before the position
-    held := walpost_follows_unversioned(e);
+    held := {schema}walpost_follows_unversioned(e);
   end if;
-  reached := walpost_lock_position(e, null);
+  reached := {schema}walpost_lock_position(e, null);
   if parked_as <> 'gap' then
     return case when reached >= e.aggregate_version then 'stale' else 'parked' end;
   end if;
   if reached is null then
+    if from_beginning is null then
+      perform {schema}walpost_check_start(e);
+    end if;
     if from_beginning is not false and e.aggregate_version > 1 then
-      if from_beginning is null then
-        perform walpost_check_start(e);
-      end if;
-      reached := walpost_lock_position(e, 0);
-    elsif walpost_is_too_old(e, replayed) then
+      reached := {schema}walpost_lock_position(e, 0);
+    elsif {schema}walpost_is_too_old(e, replayed) then
       return 'too_old';
     else
       if e.aggregate_version > 1 then
-        held := walpost_follows_unversioned(e);
+        held := {schema}walpost_follows_unversioned(e);
       end if;
-      reached := walpost_lock_position(e, e.aggregate_version - 1);
+      reached := {schema}walpost_lock_position(e, e.aggregate_version - 1);
     end if;
   end if;
   return case when reached >= e.aggregate_version then 'stale' when reached < e.aggregate_version - 1 then 'gap'
               when held and parked_as is null then 'held' else 'apply' end;
 end $$;
 -- walpost_decide_unversioned decides on an event without a version and with a new id: apply, parked, too_old or held.
-create or replace function walpost_decide_unversioned(e parked_events, parked_as text, replayed boolean)
+create or replace function {schema}walpost_decide_unversioned(e {schema}parked_events, parked_as text, replayed boolean)
 returns text language plpgsql as $$
 begin
   if parked_as is not null then
     return 'parked';
-  elsif walpost_is_too_old(e, replayed) then
+  elsif {schema}walpost_is_too_old(e, replayed) then
     return 'too_old';
   elsif e.aggregate_id = '' then
     return 'apply';
   end if;
-  perform from parked_events -- the lock waits for an instance that is releasing the aggregate
+  perform from {schema}parked_events -- the lock waits for an instance that is releasing the aggregate
    where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
      and resolved_at is null and reason <> 'too_old' order by aggregate_version, seq limit 1 for share;
   return case when found then 'held' else 'apply' end;
 end $$;
 -- walpost_decide_known decides on an event whose id was applied: duplicate, parked or reused.
 -- If its version is the aggregate's next, then another event had the id.
-create or replace function walpost_decide_known(e parked_events, parked_as text, from_beginning boolean)
+create or replace function {schema}walpost_decide_known(e {schema}parked_events, parked_as text, from_beginning boolean)
 returns text language plpgsql as $$
 declare
   reached bigint;
 begin
-  select version into reached from consumer_positions
+  select version into reached from {schema}consumer_positions
    where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
   if coalesce(reached, case when from_beginning is not false then 0 end) = e.aggregate_version - 1 then
-    perform walpost_lock_position(e, 0);
+    perform {schema}walpost_lock_position(e, 0);
     return case when parked_as is null then 'reused' else 'parked' end;
   end if;
   return 'duplicate';
 end $$;
 -- walpost_decide decides on a delivered event, and records its id if the verdict is apply. parked_as is the reason for
 -- which the event is parked already. The order of the locks is: the parked row, the id, the position.
-create or replace function walpost_decide(
-  e parked_events, header_names text[], from_beginning boolean, out verdict text, out parked_as text
+create or replace function {schema}walpost_decide(
+  e {schema}parked_events, header_names text[], from_beginning boolean, out verdict text, out parked_as text
 ) language plpgsql as $$
 declare
   replayed boolean := header_names @> '{walpost-replay}';
   is_new   boolean;
 begin
-  perform from parked_events where consumer = e.consumer and event_id = e.event_id for update;
-  insert into processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
+  perform from {schema}parked_events where consumer = e.consumer and event_id = e.event_id for update;
+  insert into {schema}processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
   is_new := found;
   -- The insert has waited for any other instance with this event, which may have parked it.
   select case when resolved_at is null then reason end into parked_as
-    from parked_events where consumer = e.consumer and event_id = e.event_id;
+    from {schema}parked_events where consumer = e.consumer and event_id = e.event_id;
   if not is_new then
-    verdict := walpost_decide_known(e, parked_as, from_beginning);
+    verdict := {schema}walpost_decide_known(e, parked_as, from_beginning);
   elsif e.aggregate_version is null then
-    verdict := walpost_decide_unversioned(e, parked_as, replayed);
+    verdict := {schema}walpost_decide_unversioned(e, parked_as, replayed);
   else
-    verdict := walpost_decide_versioned(e, parked_as, replayed, from_beginning);
+    verdict := {schema}walpost_decide_versioned(e, parked_as, replayed, from_beginning);
   end if;
   if is_new and verdict <> 'apply' then
-    delete from processed_events where consumer = e.consumer and event_id = e.event_id;
+    delete from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
   end if;
 end $$;
 -- walpost_park stores an event for e.reason, unless it is parked already.
-create or replace function walpost_park(e parked_events, header_names text[], header_values bytea[])
+create or replace function {schema}walpost_park(e {schema}parked_events, header_names text[], header_values bytea[])
 returns void language plpgsql as $$
 begin
-  delete from parked_events -- a decision on an old event stands when the event is replayed
+  delete from {schema}parked_events -- a decision on an old event stands when the event is replayed
    where consumer = e.consumer and event_id = e.event_id and resolved_at is not null and (e.reason <> 'too_old' or resolution = 'stale');
   select jsonb_agg(jsonb_build_object('k', name, 'v', replace(encode(content, 'base64'), chr(10), '')) order by n) into e.headers
     from unnest(header_names, header_values) with ordinality as header (name, content, n);
-  insert into parked_events (consumer, event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
+  insert into {schema}parked_events (consumer, event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
     occurred_at, tenant_id, traceparent, tracestate, topic, kafka_partition, kafka_offset, record_time, key, value, headers,
     reason, error, next_attempt_at)
   values (e.consumer, e.event_id, e.aggregate_type, e.aggregate_id, e.aggregate_version, e.event_type, e.schema_version,
@@ -593,80 +623,100 @@ begin
   on conflict do nothing;
 end $$;
 -- walpost_resolve records the outcome of a parked event.
-create or replace function walpost_resolve(e parked_events, outcome text) returns void language plpgsql as $$
+create or replace function {schema}walpost_resolve(e {schema}parked_events, outcome text) returns void language plpgsql as $$
 begin
-  update parked_events
+  update {schema}parked_events
      set resolved_at = now(), resolved_by = session_user, resolution = case outcome when 'apply' then 'applied' else outcome end
    where consumer = e.consumer and event_id = e.event_id;
 end $$;
 -- walpost_keep_stale stores a stale event as a resolved row, unless it has a row or a sweep may have deleted its id.
-create or replace function walpost_keep_stale(e parked_events, header_names text[], header_values bytea[])
+create or replace function {schema}walpost_keep_stale(e {schema}parked_events, header_names text[], header_values bytea[])
 returns void language plpgsql as $$
 declare
-  by_id parked_events := walpost_dated(e, header_names, header_values);
+  by_id {schema}parked_events := {schema}walpost_dated(e, header_names, header_values);
 begin
   by_id.aggregate_version := null; -- selects the floor of the ids
-  if walpost_is_too_old(by_id, header_names @> '{walpost-replay}')
-     or exists (select from parked_events where consumer = e.consumer and event_id = e.event_id) then
+  if {schema}walpost_is_too_old(by_id, header_names @> '{walpost-replay}')
+     or exists (select from {schema}parked_events where consumer = e.consumer and event_id = e.event_id) then
     return;
   end if;
   e.reason := 'gap';
-  perform walpost_park(e, header_names, header_values);
-  perform walpost_resolve(e, 'stale');
+  perform {schema}walpost_park(e, header_names, header_values);
+  perform {schema}walpost_resolve(e, 'stale');
 end $$;
--- receive_record returns a record's event, and then the parked events that it releases. A tombstone without an id has no row.
--- The caller applies the rows whose outcome is apply, in order and in the same transaction.
--- A session keeps its plans, so a sequential scan that was chosen for a nearly empty table would later read every parked event.
-create or replace function receive_record(
-  consumer text, topic text, partition integer, "offset" bigint, key bytea, value bytea,
-  header_names text[], header_values bytea[], record_time timestamptz,
-  from_beginning boolean default true, any_id boolean default false
-) returns setof walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
+-- walpost_receive decides on a record's event, stores the result, and returns the record's row.
+create or replace function {schema}walpost_receive(e {schema}parked_events, header_names text[], header_values bytea[], from_beginning boolean)
+returns {schema}walpost_event language plpgsql as $$
 declare
-  e        parked_events;
   decision record;
 begin
-  perform walpost_check_call(consumer);
-  if key is not null and value is null and array_dims(header_names) is not distinct from array_dims(header_values)
-     and walpost_header(header_names, header_values, '{id}') is null then
-    return;
+  if e.event_id is null then
+    return {schema}walpost_result('tombstone', e, null, null);
   end if;
-  e := walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
-  decision := walpost_decide(walpost_dated(e, header_names, header_values), header_names, from_beginning);
+  decision := {schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning);
   if decision.verdict = 'apply' and e.aggregate_version is not null then
-    update consumer_positions p set version = e.aggregate_version, updated_at = now()
+    update {schema}consumer_positions p set version = e.aggregate_version, updated_at = now()
      where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
   end if;
   if decision.verdict in ('apply', 'stale', 'duplicate') then
     if decision.parked_as is not null and decision.verdict <> 'duplicate' then
-      perform walpost_resolve(e, decision.verdict);
+      perform {schema}walpost_resolve(e, decision.verdict);
+      select reason, attempts into e.reason, e.attempts from {schema}parked_events where consumer = e.consumer and event_id = e.event_id;
     elsif decision.verdict = 'stale' then
-      perform walpost_keep_stale(e, header_names, header_values);
+      perform {schema}walpost_keep_stale(e, header_names, header_values);
     end if;
-    return next walpost_result(decision.verdict, e, header_names, header_values);
-  else
-    e.reason := coalesce(decision.parked_as, decision.verdict);
-    if decision.verdict = 'reused' then
-      e.reason := 'failed';
-      e.error := 'another event had this id, and was applied';
-      e.next_attempt_at := 'infinity';
-    end if;
-    perform walpost_park(e, header_names, header_values);
-    return next walpost_result('gap', e, header_names, header_values);
+    return {schema}walpost_result(decision.verdict, e, header_names, header_values);
   end if;
-  perform from parked_events p
-   where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and p.resolved_at is null
-   order by p.aggregate_version, p.seq limit 1;
-  if found then
-    if e.reason is null then -- an event that is parked unblocks nothing
-      perform pg_advisory_xact_lock_shared(walpost_postpone_lock(consumer));
-    end if;
-    return query select * from walpost_release(e, retrying => false);
+  e.reason := coalesce(decision.parked_as, decision.verdict);
+  if decision.verdict = 'reused' then
+    e.reason := 'failed';
+    e.error := 'another event had this id, and was applied';
+    e.next_attempt_at := 'infinity';
+  end if;
+  perform {schema}walpost_park(e, header_names, header_values);
+  return {schema}walpost_result('gap', e, header_names, header_values);
+end $$;
+-- walpost_may_release is true if the aggregate of a received event has unresolved parked events. It then takes the lock
+-- that their release needs.
+create or replace function {schema}walpost_may_release(e {schema}parked_events, outcome text) returns boolean language plpgsql as $$
+begin
+  perform from {schema}parked_events
+   where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and resolved_at is null
+   order by aggregate_version, seq limit 1;
+  if not found then
+    return false;
+  elsif outcome <> 'gap' then -- an event that is parked unblocks nothing
+    perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(e.consumer));
+  end if;
+  return true;
+end $$;
+-- receive_record returns a record's event, and then the parked events that it releases. A tombstone without an id has no row.
+-- The caller applies the rows whose outcome is apply, in order and in the same transaction.
+-- A session keeps its plans, so a sequential scan that was chosen for a nearly empty table would later read every parked event.
+create or replace function {schema}receive_record(
+  consumer text, topic text, partition integer, "offset" bigint, key bytea, value bytea,
+  header_names text[], header_values bytea[], record_time timestamptz,
+  from_beginning boolean default true, any_id boolean default false
+) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
+declare
+  e        {schema}parked_events;
+  received {schema}walpost_event;
+begin
+  perform {schema}walpost_check_call(consumer);
+  e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
+  received := {schema}walpost_receive(e, header_names, header_values, from_beginning);
+  if received.outcome = 'tombstone' then
+    return;
+  end if;
+  received.reason := case received.outcome when 'gap' then received.reason end;
+  return next received;
+  if {schema}walpost_may_release(e, received.outcome) then
+    return query select * from {schema}walpost_release(e, retrying => false);
   end if;
 end $$;
 -- park_record records that the handler failed on an event, and schedules the next attempt. The caller has rolled back, and
 -- afterwards repeats its call of receive_record or retry_parked. The record is needed only for an event that is not parked yet.
-create or replace function park_record(
+create or replace function {schema}park_record(
   consumer text, event_id uuid, why text,
   topic text default null, partition integer default null, "offset" bigint default null, key bytea default null, value bytea default null,
   header_names text[] default null, header_values bytea[] default null, record_time timestamptz default null,
@@ -674,27 +724,27 @@ create or replace function park_record(
 ) returns void language plpgsql set jit = off set enable_seqscan = off as $$
 #variable_conflict use_variable
 declare
-  e parked_events;
+  e {schema}parked_events;
 begin
-  perform walpost_check_call(consumer);
-  if exists (select from processed_events p
+  perform {schema}walpost_check_call(consumer);
+  if exists (select from {schema}processed_events p
               where p.consumer = consumer and p.event_id = event_id and p.xmin = pg_current_xact_id_if_assigned()::xid) then
     raise invalid_transaction_state using message = format('this transaction records event %s as applied. Roll it back first', event_id);
   end if;
   if topic is not null then
-    e := walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
+    e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
   end if;
   if e.event_id = event_id then
-    if (walpost_decide(walpost_dated(e, header_names, header_values), header_names, from_beginning)).verdict
+    if ({schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning)).verdict
        in ('apply', 'gap', 'held') then
-      delete from processed_events p where p.consumer = consumer and p.event_id = event_id;
+      delete from {schema}processed_events p where p.consumer = consumer and p.event_id = event_id;
       e.reason := 'failed';
-      perform walpost_park(e, header_names, header_values);
+      perform {schema}walpost_park(e, header_names, header_values);
     end if;
-  elsif not exists (select from parked_events p where p.consumer = consumer and p.event_id = event_id) then
+  elsif not exists (select from {schema}parked_events p where p.consumer = consumer and p.event_id = event_id) then
     raise no_data_found using message = format('consumer %s has not parked event %s. Pass the event''s record too', consumer, event_id);
   end if;
-  update parked_events p -- finds no row if another instance has applied the event meanwhile
+  update {schema}parked_events p -- finds no row if another instance has applied the event meanwhile
      set reason = 'failed', error = left(coalesce(why, ''), 2000), attempts = p.attempts + 1, begun = 0,
          next_attempt_at = now() + least(greatest(now() - p.parked_at, interval '1 minute'), interval '1 hour')
    where p.consumer = consumer and p.event_id = event_id and p.reason in ('gap', 'held', 'failed')
@@ -702,24 +752,24 @@ begin
 end $$;
 -- walpost_is_first_version is true for a parked event that begins its aggregate's versions, and so waits while the aggregate's
 -- earliest parked event has no version. No other version is ever held. continue_at ends the wait by setting the reason gap.
-create or replace function walpost_is_first_version(version bigint, reason text) returns boolean language sql immutable as $$
+create or replace function {schema}walpost_is_first_version(version bigint, reason text) returns boolean language sql immutable as $$
   select reason = 'held' or version = 1 and reason <> 'gap'
 $$;
 -- walpost_lock_next locks the next parked event of e's aggregate, or returns null if that is not ready or another instance has it.
 -- An event without a version follows all that were parked before it; the others follow only lower versions, except the first.
 -- from_seq and from_version skip the events of either kind that this transaction has released.
-create or replace function walpost_lock_next(e parked_events, retrying boolean, from_seq bigint, from_version bigint)
-returns parked_events language plpgsql as $$
+create or replace function {schema}walpost_lock_next(e {schema}parked_events, retrying boolean, from_seq bigint, from_version bigint)
+returns {schema}parked_events language plpgsql as $$
 declare
   candidates uuid[];
   candidate  uuid;
-  head       parked_events;
+  head       {schema}parked_events;
 begin
   if e.aggregate_id = '' then -- events without a key do not wait for each other
     candidates := array[e.event_id];
   else
     with waiting as not materialized (
-      select event_id, aggregate_version, reason, seq from parked_events
+      select event_id, aggregate_version, reason, seq from {schema}parked_events
        where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
          and resolved_at is null and reason <> 'too_old'
     ), unversioned as (
@@ -731,28 +781,26 @@ begin
     )
     select array[
       (select event_id from earliest),
-      (select event_id from lowest where not (walpost_is_first_version(aggregate_version, reason) and exists (select from earliest)))
+      (select event_id from lowest where not ({schema}walpost_is_first_version(aggregate_version, reason) and exists (select from earliest)))
     ] into candidates;
   end if;
   foreach candidate in array array_remove(candidates, null) loop
-    select * into head from parked_events where consumer = e.consumer and event_id = candidate for update skip locked;
+    select * into head from {schema}parked_events where consumer = e.consumer and event_id = candidate for update skip locked;
     if head.resolved_at is null and (head.reason in ('gap', 'held') or retrying and head.reason = 'failed' and head.next_attempt_at <= now()) then
       return head;
     end if;
   end loop;
   return null;
 end $$;
--- walpost_decide_parked decides on an aggregate's next parked event: apply, duplicate, stale, or gap if it must go on waiting.
+-- walpost_decide_parked decides on a parked event that lacks no earlier version: apply, duplicate, stale, or gap if it must go on waiting.
 -- It records the id of an event that is to be applied.
-create or replace function walpost_decide_parked(e parked_events, reached bigint) returns text language plpgsql as $$
+create or replace function {schema}walpost_decide_parked(e {schema}parked_events, reached bigint) returns text language plpgsql as $$
 begin
-  if reached < e.aggregate_version - 1 then
-    return 'gap';
-  elsif reached >= e.aggregate_version then
-    perform from processed_events where consumer = e.consumer and event_id = e.event_id;
+  if reached >= e.aggregate_version then
+    perform from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
     return case when found then 'duplicate' else 'stale' end;
   end if;
-  insert into processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
+  insert into {schema}processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
   if found then
     return 'apply';
   elsif e.aggregate_version is null then
@@ -760,12 +808,12 @@ begin
   end if;
   return case e.reason when 'gap' then 'apply' else 'gap' end; -- a reused id waits until continue_at sets the reason gap
 end $$;
--- walpost_release resolves and returns the parked events of e's aggregate in order, as far as they are ready.
--- The caller holds them in memory and applies them in one transaction, so after 1000 events or 16 MiB the rest is left to later calls.
-create or replace function walpost_release(e parked_events, retrying boolean)
-returns setof walpost_event language plpgsql as $$
+-- walpost_release_up_to resolves and returns the parked events of e's aggregate in order, as far as they are ready. After room
+-- events or 16 MiB, which the caller holds in memory, the next event only becomes due, and its row has that outcome.
+create or replace function {schema}walpost_release_up_to(e {schema}parked_events, retrying boolean, room integer)
+returns setof {schema}walpost_event language plpgsql as $$
 declare
-  head         parked_events;
+  head         {schema}parked_events;
   outcome      text;
   reached      bigint;
   from_seq     bigint := 0;
@@ -774,61 +822,75 @@ declare
   bytes        bigint := 0;
 begin
   loop
-    head := walpost_lock_next(e, retrying, from_seq, from_version);
+    head := {schema}walpost_lock_next(e, retrying, from_seq, from_version);
     exit when head.event_id is null;
-    if released = 1000 or bytes >= 16 * 1024 * 1024 then
-      update parked_events set next_attempt_at = now() where consumer = e.consumer and event_id = head.event_id;
-      exit;
-    end if;
-    released := released + 1;
-    bytes := bytes + coalesce(octet_length(head.key), 0) + coalesce(octet_length(head.value), 0) + octet_length(head.headers::text);
     if head.aggregate_version is null then
       from_seq := head.seq;
     else
       from_version := head.aggregate_version;
-      reached := coalesce(reached, walpost_lock_position(e, null), walpost_lock_position(e, from_version - 1));
+      reached := coalesce(reached, {schema}walpost_lock_position(e, null), {schema}walpost_lock_position(e, from_version - 1));
     end if;
-    outcome := walpost_decide_parked(head, reached);
+    exit when reached < head.aggregate_version - 1;
+    if released = room or bytes >= 16 * 1024 * 1024 then
+      update {schema}parked_events set next_attempt_at = now() where consumer = e.consumer and event_id = head.event_id;
+      head.value := null;
+      return next {schema}walpost_result('due', head, null, null);
+      exit;
+    end if;
+    released := released + 1;
+    bytes := bytes + coalesce(octet_length(head.key), 0) + coalesce(octet_length(head.value), 0) + octet_length(head.headers::text);
+    outcome := {schema}walpost_decide_parked(head, reached);
     exit when outcome = 'gap';
     reached := greatest(reached, head.aggregate_version);
-    perform walpost_resolve(head, outcome);
-    return next (select walpost_result(outcome, head, array_agg(h->>'k' order by n), array_agg(decode(h->>'v', 'base64') order by n))
+    perform {schema}walpost_resolve(head, outcome);
+    return next (select {schema}walpost_result(outcome, head, array_agg(h->>'k' order by n), array_agg(decode(h->>'v', 'base64') order by n))
                    from jsonb_array_elements(head.headers) with ordinality as header (h, n));
   end loop;
-  update consumer_positions set version = reached, updated_at = now()
+  update {schema}consumer_positions set version = reached, updated_at = now()
    where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and version < reached;
+end $$;
+-- walpost_release returns the rows of receive_record and retry_parked for up to 1000 released events.
+create or replace function {schema}walpost_release(e {schema}parked_events, retrying boolean)
+returns setof {schema}walpost_event language plpgsql as $$
+declare
+  released {schema}walpost_event;
+begin
+  for released in select * from {schema}walpost_release_up_to(e, retrying, 1000) where outcome <> 'due' loop
+    released.reason := null;
+    return next released;
+  end loop;
 end $$;
 -- walpost_due lists the parked events whose next attempt is due, and whether a missing version or an earlier event blocks them.
 -- The planner inlines it. "offset 0" keeps each subquery a lookup of one row.
-create or replace function walpost_due(for_consumer text, ignore_versions boolean)
+create or replace function {schema}walpost_due(for_consumer text, ignore_versions boolean)
 returns table (event_id uuid, aggregate_type text, aggregate_id text, reason text, next_attempt_at timestamptz, blocked boolean)
 language sql stable as $$
   select e.event_id, e.aggregate_type, e.aggregate_id, e.reason, e.next_attempt_at,
          case when e.aggregate_version is null or ignore_versions then e.aggregate_id <> '' and exists (
-           select from parked_events o
+           select from {schema}parked_events o
             where (o.consumer, o.aggregate_type, o.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
               and o.resolved_at is null and o.reason <> 'too_old' and o.seq < e.seq offset 0)
          else exists (
-           select from consumer_positions p
+           select from {schema}consumer_positions p
             where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
               and p.version < e.aggregate_version - 1 offset 0)
-           or walpost_is_first_version(e.aggregate_version, e.reason) and (
-           select o.aggregate_version is null from parked_events o
+           or {schema}walpost_is_first_version(e.aggregate_version, e.reason) and (
+           select o.aggregate_version is null from {schema}parked_events o
             where (o.consumer, o.aggregate_type, o.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
               and o.resolved_at is null and o.reason <> 'too_old' order by o.seq limit 1)
          end
-    from parked_events e
+    from {schema}parked_events e
    where e.consumer = for_consumer and e.resolved_at is null and e.next_attempt_at <= now()
 $$;
 -- walpost_postpone_lock returns the key of the advisory lock that walpost_postpone_blocked holds. A transaction that unblocks
 -- events shares it. Otherwise that transaction could skip an event's locked row, and leave it postponed although it is ready.
-create or replace function walpost_postpone_lock(consumer text) returns bigint language sql immutable as $$
+create or replace function {schema}walpost_postpone_lock(consumer text) returns bigint language sql immutable as $$
   select hashtextextended('walpost.postpone.' || consumer, 0)
 $$;
 -- walpost_postpone_blocked hides blocked events from the retry timer for up to an hour, so that an idle retry stays cheap.
 -- Whatever unblocks an event also releases it or makes it due. Manual updates rely on
 -- the timer instead, so a short queue is left alone.
-create or replace function walpost_postpone_blocked(consumer text, ignore_versions boolean) returns void language plpgsql
+create or replace function {schema}walpost_postpone_blocked(consumer text, ignore_versions boolean) returns void language plpgsql
 set jit = off set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off as $$
 #variable_conflict use_variable
 declare
@@ -836,55 +898,63 @@ declare
   batch       constant integer := 5000;
   seen        record;
 begin
-  perform from walpost_due(consumer, ignore_versions)
+  perform from {schema}walpost_due(consumer, ignore_versions)
    where reason in ('gap', 'held') order by next_attempt_at offset short_queue limit 1;
-  if not found or not pg_try_advisory_xact_lock(walpost_postpone_lock(consumer)) then
+  if not found or not pg_try_advisory_xact_lock({schema}walpost_postpone_lock(consumer)) then
     return;
   end if;
   for seen in
-    select event_id, next_attempt_at from walpost_due(consumer, ignore_versions)
+    select event_id, next_attempt_at from {schema}walpost_due(consumer, ignore_versions)
      where reason in ('gap', 'held') and blocked order by next_attempt_at limit batch
   loop
-    perform from parked_events p -- continue_at may have changed the row meanwhile
+    perform from {schema}parked_events p -- continue_at may have changed the row meanwhile
      where p.consumer = consumer and p.event_id = seen.event_id and p.next_attempt_at = seen.next_attempt_at for update skip locked;
     continue when not found;
-    update parked_events p
+    update {schema}parked_events p
        set next_attempt_at = now() + least(greatest(now() - p.parked_at, interval '1 minute'), interval '1 hour')
      where p.consumer = consumer and p.event_id = seen.event_id;
   end loop;
 end $$;
--- retry_parked returns the events of one aggregate that is due, as rows of receive_record, or no rows if none is due.
--- Its query finds candidates, and walpost_release decides. The loop usually ends at its first row, so the settings
+-- walpost_retry releases the events of one aggregate that is due, or only the first of them. It has no rows if none is due.
+-- Its query finds candidates, and the release decides. The loop usually ends at its first row, so the settings
 -- keep the planner from preparing to read all rows. Of the waiting events, those that a repair has just made due come first.
-create or replace function retry_parked(consumer text) returns setof walpost_event language plpgsql rows 1
+create or replace function {schema}walpost_retry(consumer text, only_first boolean) returns setof {schema}walpost_event language plpgsql rows 1
 set jit = off set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off as $$
 declare
-  e parked_events;
+  e {schema}parked_events;
 begin
-  perform walpost_check_call(consumer);
+  perform {schema}walpost_check_call(consumer);
   e.consumer := consumer;
   for e.aggregate_type, e.aggregate_id, e.event_id in
-    (select aggregate_type, aggregate_id, event_id from walpost_due(consumer, false)
+    (select aggregate_type, aggregate_id, event_id from {schema}walpost_due(consumer, false)
       where reason = 'failed' and not blocked order by next_attempt_at)
     union all
-    (select aggregate_type, aggregate_id, event_id from walpost_due(consumer, false)
+    (select aggregate_type, aggregate_id, event_id from {schema}walpost_due(consumer, false)
       where reason in ('gap', 'held') and not blocked order by next_attempt_at desc)
   loop
-    perform pg_advisory_xact_lock_shared(walpost_postpone_lock(consumer));
-    return query select * from walpost_release(e, retrying => true);
+    perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(consumer));
+    if only_first then
+      return query select * from {schema}walpost_release_up_to(e, retrying => true, room => 1);
+    else
+      return query select * from {schema}walpost_release(e, retrying => true);
+    end if;
     if found then
       return;
     end if;
   end loop;
-  perform walpost_postpone_blocked(consumer, false);
+  perform {schema}walpost_postpone_blocked(consumer, false);
 end $$;
+-- retry_parked returns the events of one aggregate that is due, as rows of receive_record, or no rows if none is due.
+create or replace function {schema}retry_parked(consumer text) returns setof {schema}walpost_event language sql rows 1 as $$
+  select * from {schema}walpost_retry(consumer, only_first => false)
+$$;
 -- walpost_join registers the Kafka group for which a consumer works, as Consumer.Join does in Go.
-create or replace function walpost_join(name text, joining text) returns void language plpgsql as $$
+create or replace function {schema}walpost_join(name text, joining text) returns void language plpgsql as $$
 declare
   registered text;
 begin
-  insert into consumer_groups (consumer, kafka_group) values (name, joining) on conflict do nothing;
-  select kafka_group into registered from consumer_groups where consumer = name;
+  insert into {schema}consumer_groups (consumer, kafka_group) values (name, joining) on conflict do nothing;
+  select kafka_group into registered from {schema}consumer_groups where consumer = name;
   if registered <> joining then
     raise sqlstate 'WP002' using
       message = format('the name %L belongs to the consumer group %L, not %L: each group would treat the other''s events as duplicates',
@@ -894,7 +964,7 @@ begin
 end $$;
 -- walpost_check_restart refuses to read a partition again from below the offset at which the consumer began,
 -- because the consumer cannot deduplicate the earlier records.
-create or replace function walpost_check_restart(s consumer_starts, restart bigint, reached bigint)
+create or replace function {schema}walpost_check_restart(s {schema}consumer_starts, restart bigint, reached bigint)
 returns void language plpgsql as $$
 begin
   if restart < s.first_offset then
@@ -905,11 +975,15 @@ begin
                     'and otherwise as in docs/reference/go-runner.md#recreated-and-truncated-topics.', reached);
   end if;
 end $$;
+-- walpost_first_unread returns the offset of a partition's first record that the consumer has not read, or null if that is unknown.
+create or replace function {schema}walpost_first_unread(bookmark bigint, group_offset bigint, marked boolean) returns bigint language sql as $$
+  select case when marked or group_offset is null then coalesce(bookmark, group_offset) else group_offset end
+$$;
 -- walpost_start_warning returns what an operator should know about a partition's start, or null.
-create or replace function walpost_start_warning(bookmark bigint, group_offset bigint, marked boolean, earliest bigint)
+create or replace function {schema}walpost_start_warning(bookmark bigint, group_offset bigint, marked boolean, earliest bigint)
 returns text language plpgsql as $$
 declare
-  unread bigint := case when marked or group_offset is null then coalesce(bookmark, group_offset) else group_offset end;
+  unread bigint := {schema}walpost_first_unread(bookmark, group_offset, marked);
 begin
   if unread < earliest then
     return format('the records from offset %s to %s were removed before they were read. Replay their events from the outbox table, '
@@ -929,52 +1003,73 @@ end $$;
 -- its offsets to Kafka with the mark as their metadata. A marked offset says that effects were committed, but only the bookmark
 -- shows that the database still has them. Any other offset is somebody's decision. Kafka deletes a group's offsets
 -- with their topic, so a partition without one is read again.
-create or replace function open_partition(
+create or replace function {schema}open_partition(
   consumer text, kafka_group text, topic text, partition integer, group_offset bigint, group_metadata text, earliest bigint,
   out start_offset bigint, out mark text, out warning text
 ) language plpgsql as $$
 #variable_conflict use_variable
 declare
-  s      consumer_starts;
+  s      {schema}consumer_starts;
   marked boolean;
 begin
-  perform walpost_check_call(consumer);
+  perform {schema}walpost_check_call(consumer);
   if (kafka_group <> '' and topic <> '' and partition >= 0 and earliest >= 0) is not true then
     raise invalid_parameter_value using message = 'open_partition needs a group, a topic, a partition and its earliest offset';
   end if;
-  perform walpost_join(consumer, kafka_group);
-  insert into consumer_starts (consumer, topic, partition, start_offset, log_offset, tries)
+  perform {schema}walpost_join(consumer, kafka_group);
+  insert into {schema}consumer_starts (consumer, topic, partition, start_offset, log_offset, tries)
   values (consumer, topic, partition, -1, -1, 0) on conflict do nothing;
-  select * into s from consumer_starts t where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) for update;
+  select * into s from {schema}consumer_starts t where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) for update;
   s.next_offset := nullif(s.next_offset, -1);
   group_offset := case when group_offset >= 0 then group_offset end;
   mark := 'walpost:' || consumer;
   marked := group_offset is not null and group_metadata is not distinct from mark;
   start_offset := greatest(case when marked then least(group_offset, s.next_offset) else group_offset end, earliest);
-  warning := topic || '/' || partition || ': ' || walpost_start_warning(s.next_offset, group_offset, marked, earliest);
+  warning := topic || '/' || partition || ': ' || {schema}walpost_start_warning(s.next_offset, group_offset, marked, earliest);
   if group_offset is null then
-    perform walpost_check_restart(s, start_offset, s.next_offset);
+    perform {schema}walpost_check_restart(s, start_offset, s.next_offset);
   end if;
   if s.next_offset is null or not marked and (start_offset > s.next_offset or start_offset < s.first_offset) then
     s.first_offset := case when start_offset > earliest then start_offset else 0 end;
     s.first_checksum := 0;
   end if;
-  update consumer_starts t
+  update {schema}consumer_starts t
      set next_offset = start_offset, first_offset = s.first_offset, first_checksum = s.first_checksum, updated_at = now(),
          sample_offset = case when marked then s.sample_offset end, -- a Go consumer's sample may be from another log
          sample_checksum = case when marked then s.sample_checksum end,
          began_late = start_offset > 0 and (s.next_offset is null or s.began_late)
    where (t.consumer, t.topic, t.partition) = (consumer, topic, partition);
 end $$;
+-- try_open_partition is open_partition, but has no row while another instance's handler keeps the bookmark locked.
+-- lost counts the records of the warning: those that Kafka has removed unread, or whose effects the database may lack.
+create or replace function {schema}try_open_partition(
+  consumer text, kafka_group text, topic text, partition integer, group_offset bigint, group_metadata text, earliest bigint
+) returns table (start_offset bigint, mark text, warning text, lost bigint) language plpgsql rows 1 set lock_timeout = '250ms' as $$
+#variable_conflict use_variable
+declare
+  bookmark bigint;
+  marked   boolean;
+begin
+  select nullif(t.next_offset, -1) into bookmark from {schema}consumer_starts t
+   where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) for update;
+  select * into start_offset, mark, warning
+    from {schema}open_partition(consumer, kafka_group, topic, partition, group_offset, group_metadata, earliest);
+  group_offset := case when group_offset >= 0 then group_offset end;
+  marked := group_offset is not null and group_metadata is not distinct from mark;
+  lost := greatest(0, earliest - {schema}walpost_first_unread(bookmark, group_offset, marked),
+                   case when marked and bookmark is null then group_offset - earliest end);
+  return next;
+exception when lock_not_available then
+end $$;
 -- check_bookmark fails if the database may lack the effects of records below the caller's position.
-create or replace function check_bookmark(consumer text, topic text, partition integer, "position" bigint)
+create or replace function {schema}check_bookmark(consumer text, topic text, partition integer, "position" bigint)
 returns void language plpgsql as $$
 #variable_conflict use_variable
 begin
   if num_nulls(consumer, topic, partition, "position") > 0 then
     raise invalid_parameter_value using message = 'a bookmark needs a consumer, a topic, a partition and a position';
   end if;
-  perform from consumer_starts t
+  perform from {schema}consumer_starts t
    where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) and t.next_offset >= "position";
   if not found then
     raise sqlstate 'WP001' using
@@ -982,48 +1077,139 @@ begin
       hint = 'Roll back, and call open_partition for each assigned partition.';
   end if;
 end $$;
--- receive_next is receive_record for an open partition, and moves its bookmark past the record. A former owner of the partition
--- does not move the bookmark back. A record below the position does, because the client has restarted a truncated or recreated partition.
-create or replace function receive_next(
-  consumer text, "position" bigint, topic text, partition integer, "offset" bigint, key bytea, value bytea,
-  header_names text[], header_values bytea[], record_time timestamptz,
-  from_beginning boolean default true, any_id boolean default false
-) returns setof walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
+-- walpost_move_bookmark moves a partition's bookmark past the records from first_offset to last_offset. A former owner of the partition
+-- does not move it back. A record below the position does, because the client has restarted a truncated or recreated partition.
+create or replace function {schema}walpost_move_bookmark(
+  consumer text, topic text, partition integer, "position" bigint, first_offset bigint, last_offset bigint
+) returns void language plpgsql as $$
 #variable_conflict use_variable
 declare
-  s consumer_starts;
+  s {schema}consumer_starts;
 begin
-  update consumer_starts t
-     set next_offset = case when "offset" < "position" then "offset" + 1 else greatest(t.next_offset, "offset" + 1) end, updated_at = now()
+  update {schema}consumer_starts t
+     set next_offset = case when first_offset < "position" then last_offset + 1 else greatest(t.next_offset, last_offset + 1) end, updated_at = now()
    where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) and t.next_offset >= "position"
   returning * into s;
   if not found then
-    perform check_bookmark(consumer, topic, partition, "position");
-  elsif "offset" < "position" then
-    perform walpost_check_restart(s, "offset", "position");
+    perform {schema}check_bookmark(consumer, topic, partition, "position");
+  elsif first_offset < "position" then
+    perform {schema}walpost_check_restart(s, first_offset, "position");
   end if;
-  return query select * from receive_record(
+end $$;
+-- receive_next is receive_record for an open partition, and moves its bookmark past the record.
+create or replace function {schema}receive_next(
+  consumer text, "position" bigint, topic text, partition integer, "offset" bigint, key bytea, value bytea,
+  header_names text[], header_values bytea[], record_time timestamptz,
+  from_beginning boolean default true, any_id boolean default false
+) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
+begin
+  perform {schema}walpost_move_bookmark(consumer, topic, partition, "position", "offset", "offset");
+  return query select * from {schema}receive_record(
     consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, from_beginning, any_id);
+end $$;
+-- receive_one is receive_next for a caller that applies one event in each transaction. Its first row is the record's.
+-- It releases nothing: if a parked event is ready afterwards, a second row says that it is due. A null position keeps no bookmark.
+create or replace function {schema}receive_one(
+  consumer text, "position" bigint, topic text, partition integer, "offset" bigint, key bytea, value bytea,
+  header_names text[], header_values bytea[], record_time timestamptz,
+  from_beginning boolean default true, any_id boolean default false
+) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
+declare
+  e        {schema}parked_events;
+  received {schema}walpost_event;
+begin
+  perform {schema}walpost_check_call(consumer);
+  if "position" is not null then
+    perform {schema}walpost_move_bookmark(consumer, topic, partition, "position", "offset", "offset");
+  end if;
+  e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
+  received := {schema}walpost_receive(e, header_names, header_values, from_beginning);
+  return next received;
+  if {schema}walpost_may_release(e, received.outcome) then
+    return query select * from {schema}walpost_release_up_to(e, retrying => false, room => 0);
+  end if;
+end $$;
+-- retry_one releases one parked event, and returns rows as receive_one does. That event is the next of the given event's aggregate,
+-- or without an id of any aggregate that is due. There are no rows if no such event is ready, or if another instance has it.
+create or replace function {schema}retry_one(consumer text, event_id uuid default null)
+returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
+#variable_conflict use_variable
+declare
+  e {schema}parked_events;
+begin
+  if event_id is null then
+    return query select * from {schema}walpost_retry(consumer, only_first => true);
+    return;
+  end if;
+  perform {schema}walpost_check_call(consumer);
+  select p.consumer, p.event_id, p.aggregate_type, p.aggregate_id into e.consumer, e.event_id, e.aggregate_type, e.aggregate_id
+    from {schema}parked_events p where p.consumer = consumer and p.event_id = event_id;
+  perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(consumer));
+  return query select * from {schema}walpost_release_up_to(e, retrying => true, room => 1);
+end $$;
+-- receive_batch is receive_one for consecutive records of a partition, and has one row for each. The arrays of the headers
+-- hold those of all records. It fails if a record is parked or makes another event due, which only receive_one can report.
+create or replace function {schema}receive_batch(
+  consumer text, "position" bigint, topic text, partition integer, offsets bigint[], keys bytea[], payloads bytea[],
+  header_counts integer[], header_names text[], header_values bytea[], record_millis bigint[],
+  from_beginning boolean default true, any_id boolean default false
+) returns setof {schema}walpost_event language plpgsql set jit = off set enable_seqscan = off as $$
+declare
+  passed   integer := 0; -- the headers of the earlier records
+  names    text[];
+  contents bytea[];
+  e        {schema}parked_events;
+  received {schema}walpost_event;
+  blocked  boolean;
+begin
+  perform {schema}walpost_check_call(consumer);
+  if (cardinality(offsets) > 0
+      and cardinality(offsets) = all (array[cardinality(keys), cardinality(payloads), cardinality(header_counts), cardinality(record_millis)])
+      and (select sum(n) from unnest(header_counts) n) = all (array[cardinality(header_names), cardinality(header_values)])) is not true then
+    raise invalid_parameter_value using message = 'receive_batch needs at least one record, and its arrays need an element for each record or header';
+  end if;
+  perform {schema}walpost_move_bookmark(consumer, topic, partition, "position", offsets[1], offsets[cardinality(offsets)]);
+  for i in 1 .. cardinality(offsets) loop
+    names := '{}';
+    contents := '{}';
+    for h in 1 .. header_counts[i] loop -- a slice would read the arrays from their start
+      names[h] := header_names[passed + h];
+      contents[h] := header_values[passed + h];
+    end loop;
+    passed := passed + header_counts[i];
+    e := {schema}walpost_read_record(consumer, topic, partition, offsets[i], keys[i], payloads[i], names, contents,
+      to_timestamp(nullif(record_millis[i], -1) / 1000.0), any_id);
+    received := {schema}walpost_receive(e, names, contents, from_beginning);
+    blocked := received.outcome = 'gap';
+    if not blocked and {schema}walpost_may_release(e, received.outcome) then
+      blocked := exists (select from {schema}walpost_release_up_to(e, retrying => false, room => 0));
+    end if;
+    if blocked then
+      raise sqlstate 'WP003' using message = format('record at %s/%s offset %s is parked or releases parked events', topic, partition, offsets[i]),
+        hint = 'Roll back, and pass each record to receive_one.';
+    end if;
+    return next received;
+  end loop;
 end $$;
 -- walpost_is_known is true if the tables have an event, a position or a group of the consumer. A floor does not count,
 -- because a sweep creates one for any name. The first query needs only the privileges of a sweep.
-create or replace function walpost_is_known(name text) returns boolean language plpgsql as $$
+create or replace function {schema}walpost_is_known(name text) returns boolean language plpgsql as $$
 begin
-  if exists (select from parked_events where consumer = name)
-     or exists (select from processed_events where consumer = name) then
+  if exists (select from {schema}parked_events where consumer = name)
+     or exists (select from {schema}processed_events where consumer = name) then
     return true;
   end if;
-  return exists (select from consumer_groups where consumer = name)
-      or exists (select from consumer_positions where consumer = name);
+  return exists (select from {schema}consumer_groups where consumer = name)
+      or exists (select from {schema}consumer_positions where consumer = name);
 exception when insufficient_privilege then
   return false;
 end $$;
 -- walpost_lock_parked locks and returns an event's row of parked_events, which may be resolved. It fails if there is none.
-create or replace function walpost_lock_parked(name text, id uuid) returns parked_events language plpgsql as $$
+create or replace function {schema}walpost_lock_parked(name text, id uuid) returns {schema}parked_events language plpgsql as $$
 declare
-  e parked_events;
+  e {schema}parked_events;
 begin
-  select * into e from parked_events where consumer = name and event_id = id for update;
+  select * into e from {schema}parked_events where consumer = name and event_id = id for update;
   if not found then
     raise no_data_found using
       message = format('consumer %L has no parked event %L. If its handler fails, it may still be retried until RetryFor has passed', name, id),
@@ -1033,7 +1219,7 @@ begin
   return e;
 end $$;
 -- walpost_retry_event makes one locked event due, or warns why a retry cannot apply it. It returns whether the event is due.
-create or replace function walpost_retry_event(e parked_events) returns boolean language plpgsql as $$
+create or replace function {schema}walpost_retry_event(e {schema}parked_events) returns boolean language plpgsql as $$
 begin
   if e.resolved_at is not null then
     raise warning 'event % is already resolved: %', e.event_id, e.resolution;
@@ -1042,7 +1228,7 @@ begin
   elsif e.next_attempt_at = 'infinity' then
     raise warning 'event % is never retried: %', e.event_id, e.error using hint = 'Apply it with continue_at, or call skip_event.';
   else
-    update parked_events
+    update {schema}parked_events
        set reason = 'failed', next_attempt_at = now(), begun = 0,
            error = case reason when 'too_old' then 'released from too_old by ' || session_user else error end
      where consumer = e.consumer and event_id = e.event_id;
@@ -1052,33 +1238,33 @@ begin
 end $$;
 -- retry_events makes the failed events that match all arguments due, and returns their number. An event that is parked
 -- as crash or too_old is retried only by its id, because it can stop the process or may have been applied before.
-create or replace function retry_events(
+create or replace function {schema}retry_events(
   consumer text, event_id uuid default null, event_type text default null, error_like text default null
 ) returns bigint language plpgsql as $$
 #variable_conflict use_variable
 declare
-  e       parked_events;
+  e       {schema}parked_events;
   matched bigint;
 begin
-  perform walpost_check_call(consumer);
+  perform {schema}walpost_check_call(consumer);
   if event_id is not null then
-    e := walpost_lock_parked(consumer, event_id);
+    e := {schema}walpost_lock_parked(consumer, event_id);
     if e.event_type <> event_type or e.error not like error_like then
       return 0;
     end if;
-    return walpost_retry_event(e)::integer;
+    return {schema}walpost_retry_event(e)::integer;
   end if;
   with postponed as ( -- an event that is due already may be in a handler, so it is only counted
-    update parked_events p set next_attempt_at = now()
+    update {schema}parked_events p set next_attempt_at = now()
      where p.consumer = consumer and p.resolved_at is null and p.reason = 'failed'
        and p.next_attempt_at > now() and p.next_attempt_at < 'infinity'
        and (event_type is null or p.event_type = event_type) and (error_like is null or p.error like error_like)
     returning 1
   )
-  select count(*) + (select count(*) from postponed) into matched from parked_events p
+  select count(*) + (select count(*) from postponed) into matched from {schema}parked_events p
    where p.consumer = consumer and p.resolved_at is null and p.reason = 'failed' and p.next_attempt_at <= now()
      and (event_type is null or p.event_type = event_type) and (error_like is null or p.error like error_like);
-  if matched = 0 and not walpost_is_known(consumer) then
+  if matched = 0 and not {schema}walpost_is_known(consumer) then
     raise no_data_found using message = format('consumer %L is unknown', consumer),
       hint = 'Check the name: select * from consumer_failures';
   end if;
@@ -1086,14 +1272,14 @@ begin
 end $$;
 -- walpost_heads returns the parked events of e's aggregate that can be next: the first arrival unless its version counts,
 -- and then the lowest version. Events without a key do not wait for each other.
-create or replace function walpost_heads(e parked_events, ignore_versions boolean) returns uuid[] language plpgsql as $$
+create or replace function {schema}walpost_heads(e {schema}parked_events, ignore_versions boolean) returns uuid[] language plpgsql as $$
 begin
   if e.aggregate_id = '' then
     return array[e.event_id];
   end if;
   return array(
     with waiting as not materialized (
-      select event_id, aggregate_version, seq from parked_events
+      select event_id, aggregate_version, seq from {schema}parked_events
        where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
          and resolved_at is null and reason <> 'too_old'
     )
@@ -1102,94 +1288,94 @@ begin
     (select event_id from waiting order by aggregate_version, seq limit 1));
 end $$;
 -- walpost_claim_head records the id and the version of a parked event, and fails unless the event is its aggregate's next.
-create or replace function walpost_claim_head(e parked_events, ignore_versions boolean) returns void language plpgsql as $$
+create or replace function {schema}walpost_claim_head(e {schema}parked_events, ignore_versions boolean) returns void language plpgsql as $$
 declare
-  head    uuid := (walpost_heads(e, ignore_versions))[1];
+  head    uuid := ({schema}walpost_heads(e, ignore_versions))[1];
   reached bigint;
 begin
   if head <> e.event_id then
     raise object_not_in_prerequisite_state using message = format('event %s waits for event %s', e.event_id, head),
       hint = 'Retry or skip the earlier event first.';
   end if;
-  insert into processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
+  insert into {schema}processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
   if e.aggregate_version is not null and ignore_versions is not true then
-    reached := walpost_lock_position(e, e.aggregate_version - 1);
+    reached := {schema}walpost_lock_position(e, e.aggregate_version - 1);
   end if;
   if reached < e.aggregate_version - 1 then
     raise object_not_in_prerequisite_state using message = format('event %s waits for version %s', e.event_id, reached + 1),
       hint = 'Publish that version again, or give it up with continue_at. If the consumer ignores versions, pass ignore_versions => true.';
   end if;
-  update consumer_positions set version = e.aggregate_version, updated_at = now()
+  update {schema}consumer_positions set version = e.aggregate_version, updated_at = now()
    where (consumer, aggregate_type, aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and version < e.aggregate_version;
 end $$;
 -- skip_event resolves a parked event without applying it, as Consumer.Discard does in Go, and makes the events after it due.
 -- An event that is too old has no place in its aggregate's order, so only its row changes.
-create or replace function skip_event(consumer text, event_id uuid, why text, ignore_versions boolean default false)
+create or replace function {schema}skip_event(consumer text, event_id uuid, why text, ignore_versions boolean default false)
 returns void language plpgsql as $$
 #variable_conflict use_variable
 declare
-  e         parked_events;
+  e         {schema}parked_events;
   following uuid;
 begin
-  perform walpost_check_call(consumer);
+  perform {schema}walpost_check_call(consumer);
   if why is null then
     raise invalid_parameter_value using message = 'skip_event needs a reason, which is stored with the event';
   end if;
-  perform pg_advisory_xact_lock_shared(walpost_postpone_lock(consumer));
-  e := walpost_lock_parked(consumer, event_id);
+  perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(consumer));
+  e := {schema}walpost_lock_parked(consumer, event_id);
   if e.resolved_at is not null then
     raise no_data_found using message = format('event %s is already resolved: %s', event_id, e.resolution);
   end if;
   if e.reason <> 'too_old' then
-    perform walpost_claim_head(e, ignore_versions);
+    perform {schema}walpost_claim_head(e, ignore_versions);
   end if;
-  perform walpost_resolve(e, 'discarded: ' || left(why, 2000));
-  foreach following in array walpost_heads(e, ignore_versions) loop
-    perform from parked_events p -- an instance that has locked the event will release it
+  perform {schema}walpost_resolve(e, 'discarded: ' || left(why, 2000));
+  foreach following in array {schema}walpost_heads(e, ignore_versions) loop
+    perform from {schema}parked_events p -- an instance that has locked the event will release it
      where p.consumer = consumer and p.event_id = following and p.reason in ('gap', 'held') for update skip locked;
     continue when not found;
-    update parked_events p set next_attempt_at = now() where p.consumer = consumer and p.event_id = following;
+    update {schema}parked_events p set next_attempt_at = now() where p.consumer = consumer and p.event_id = following;
   end loop;
 end $$;
 -- continue_at gives up the versions before a parked event, and makes that event due. The settings, the sort order
 -- and "is true" keep it from reading all parked events while the statistics are stale.
-create or replace function continue_at(for_consumer text, at_event uuid) returns void language plpgsql
+create or replace function {schema}continue_at(for_consumer text, at_event uuid) returns void language plpgsql
 set jit = off set enable_seqscan = off set enable_sort = off as $$
 #variable_conflict use_column
 declare
-  e       parked_events;
-  earlier parked_events;
+  e       {schema}parked_events;
+  earlier {schema}parked_events;
 begin
-  select * into e from parked_events where consumer = for_consumer and event_id = at_event and (resolved_at is null) is true;
+  select * into e from {schema}parked_events where consumer = for_consumer and event_id = at_event and (resolved_at is null) is true;
   if e.aggregate_version is null then
     raise exception 'consumer % has no parked event % with a version', for_consumer, at_event using errcode = 'no_data_found',
       hint = 'See what waits: select * from parked_events where resolved_at is null';
   end if;
-  insert into consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
+  insert into {schema}consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
   values (for_consumer, e.aggregate_type, e.aggregate_id, e.aggregate_version - 1)
   on conflict (consumer, aggregate_type, aggregate_id) do update set version = greatest(p.version, excluded.version), updated_at = now();
   for earlier in
-    select * from parked_events
+    select * from {schema}parked_events
      where consumer = for_consumer and aggregate_type = e.aggregate_type and aggregate_id = e.aggregate_id
        and aggregate_version < e.aggregate_version and resolved_at is null order by aggregate_version, seq for update
   loop
-    perform walpost_resolve(earlier, 'discarded: the aggregate goes on at ' || at_event);
+    perform {schema}walpost_resolve(earlier, 'discarded: the aggregate goes on at ' || at_event);
   end loop;
-  update parked_events set reason = 'gap', next_attempt_at = now(), begun = 0
+  update {schema}parked_events set reason = 'gap', next_attempt_at = now(), begun = 0
    where consumer = for_consumer and event_id = at_event and (resolved_at is null) is true;
 end $$;
 -- continue_at_first calls continue_at for each aggregate that waits for its first versions, and returns their number.
-create or replace function continue_at_first(for_consumer text) returns bigint language sql set jit = off set enable_seqscan = off as $$
-  select count(continue_at(for_consumer, e.event_id)) -- of each aggregate whose beginning is missing
-    from (select distinct on (aggregate_type, aggregate_id) * from parked_events
+create or replace function {schema}continue_at_first(for_consumer text) returns bigint language sql set jit = off set enable_seqscan = off as $$
+  select count({schema}continue_at(for_consumer, e.event_id)) -- of each aggregate whose beginning is missing
+    from (select distinct on (aggregate_type, aggregate_id) * from {schema}parked_events
            where consumer = for_consumer and resolved_at is null and aggregate_version is not null
            order by aggregate_type, aggregate_id, aggregate_version, seq) e
    where e.aggregate_version > 1 and e.reason = 'gap' and (
-           select version from consumer_positions p
+           select version from {schema}consumer_positions p
             where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)) = 0
 $$;
 -- walpost_sweep_table deletes a consumer's rows from before the cutoff. It reads the table once, and commits after each range of blocks.
-create or replace procedure walpost_sweep_table(row_type regtype, time_column text, consumer text, cutoff timestamptz)
+create or replace procedure {schema}walpost_sweep_table(row_type regtype, time_column text, consumer text, cutoff timestamptz)
 language plpgsql as $$
 declare
   step   constant integer := 64;
@@ -1206,7 +1392,7 @@ end $$;
 -- sweep_consumer deletes the ids and the resolved parked events that are older than keep. It first raises the consumer's floor,
 -- so that a forgotten event is parked as too_old. An event without a time of its own is dated by its record, which a backfill
 -- or a snapshot renews: for such events, the outbox's retention must be set, and shorter than keep.
-create or replace procedure sweep_consumer(consumer text, keep interval) language plpgsql as $$
+create or replace procedure {schema}sweep_consumer(consumer text, keep interval) language plpgsql as $$
 #variable_conflict use_column
 declare
   margin constant interval := '1 hour'; -- for clocks that differ, and for long transactions
@@ -1216,49 +1402,49 @@ begin
     raise invalid_parameter_value using message = 'sweep_consumer needs a consumer''s name, and a keep of more than one hour',
       hint = 'Keep ids for longer than the topic and the outbox keep events.';
   end if;
-  if not walpost_is_known(consumer) then
+  if not {schema}walpost_is_known(consumer) then
     raise warning 'consumer % is unknown, so there is nothing to sweep', quote_literal(consumer) using hint = 'Check the name.';
   end if;
-  insert into consumer_floors as f (consumer, floor) values (sweep_consumer.consumer, cutoff + margin)
+  insert into {schema}consumer_floors as f (consumer, floor) values (sweep_consumer.consumer, cutoff + margin)
   on conflict (consumer) do update set floor = greatest(f.floor, excluded.floor);
   commit;
-  call walpost_sweep_table(pg_typeof(null::processed_events), 'processed_at', consumer, cutoff);
-  call walpost_sweep_table(pg_typeof(null::parked_events), 'resolved_at', consumer, cutoff);
+  call {schema}walpost_sweep_table(pg_typeof(null::{schema}processed_events), 'processed_at', consumer, cutoff);
+  call {schema}walpost_sweep_table(pg_typeof(null::{schema}parked_events), 'resolved_at', consumer, cutoff);
 end $$;
 -- reset_consumer deletes all state of a consumer, including its floor, so that every event is applied again.
 -- The consumer's instances must be stopped.
-create or replace function reset_consumer(consumer text) returns void language plpgsql as $$
+create or replace function {schema}reset_consumer(consumer text) returns void language plpgsql as $$
 #variable_conflict use_variable
 begin
-  perform walpost_check_call(consumer);
-  if not walpost_is_known(consumer) then
+  perform {schema}walpost_check_call(consumer);
+  if not {schema}walpost_is_known(consumer) then
     raise warning 'consumer % is unknown, so there is nothing to reset', quote_literal(consumer) using hint = 'Check the name.';
   end if;
-  delete from parked_events t where t.consumer = consumer;
-  delete from processed_events t where t.consumer = consumer;
-  delete from consumer_positions t where t.consumer = consumer;
-  delete from consumer_floors t where t.consumer = consumer;
-  delete from consumer_starts t where t.consumer = consumer;
-  delete from consumer_groups t where t.consumer = consumer;
+  delete from {schema}parked_events t where t.consumer = consumer;
+  delete from {schema}processed_events t where t.consumer = consumer;
+  delete from {schema}consumer_positions t where t.consumer = consumer;
+  delete from {schema}consumer_floors t where t.consumer = consumer;
+  delete from {schema}consumer_starts t where t.consumer = consumer;
+  delete from {schema}consumer_groups t where t.consumer = consumer;
 end $$;
 do $walpost$ begin
-  perform set_config('walpost.existing', array(select to_regclass(name)::oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name)::text, false);
+  perform set_config('walpost.existing', array(select to_regclass(name)::oid from unnest(array['{schema}consumer_groups', '{schema}consumer_health', '{schema}consumer_failures']) name)::text, false);
 end $walpost$;
 -- consumer_health counts the unresolved parked events.
-create or replace view consumer_health as
+create or replace view {schema}consumer_health as
 select consumer, reason, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds
-  from parked_events where resolved_at is null group by consumer, reason;
+  from {schema}parked_events where resolved_at is null group by consumer, reason;
 -- consumer_failures groups the events that have had no effect: the unresolved parked events, and the stale events of the
 -- last day that have not been applied since.
-create or replace view consumer_failures as
+create or replace view {schema}consumer_failures as
 select consumer, reason, event_type, error, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds,
        (array_agg(event_id order by seq))[1] as example_id
-  from (select consumer, reason, event_type, error, parked_at, event_id, seq from parked_events where resolved_at is null
+  from (select consumer, reason, event_type, error, parked_at, event_id, seq from {schema}parked_events where resolved_at is null
         union all
         select consumer, 'stale', event_type, 'its aggregate was already at this version or a later one', parked_at, event_id, seq
-          from parked_events e
+          from {schema}parked_events e
          where resolution = 'stale' and resolved_at > now() - interval '1 day'
-           and not exists (select from processed_events p where (p.consumer, p.event_id) = (e.consumer, e.event_id) offset 0)
+           and not exists (select from {schema}processed_events p where (p.consumer, p.event_id) = (e.consumer, e.event_id) offset 0)
        ) failures
  group by consumer, reason, event_type, error;
 do $walpost$ -- Default privileges must not open a new table or view to anonymous clients.
@@ -1267,7 +1453,7 @@ declare
   command  text;
 begin
   for command in
-    with created as (select to_regclass(name)::oid as oid from unnest(array['consumer_groups', 'consumer_health', 'consumer_failures']) name except select unnest(existing))
+    with created as (select to_regclass(name)::oid as oid from unnest(array['{schema}consumer_groups', '{schema}consumer_health', '{schema}consumer_failures']) name except select unnest(existing))
     select distinct format('revoke all on table %s from %s', oid::regclass, case grantee when 0 then 'public' else grantee::regrole::text end)
       from pg_class, aclexplode(relacl)
      where grantee <> relowner and (grantee = 0 or pg_get_userbyid(grantee) in ('anon', 'authenticated'))
@@ -1286,9 +1472,10 @@ begin
   for statement in
     select format('grant execute on function %s to %s', other.oid::regprocedure, case grantee when 0 then 'public' else grantee::regrole::text end)
       from pg_proc model join pg_proc other using (pronamespace, proowner, prokind), aclexplode(coalesce(model.proacl, acldefault('f', model.proowner)))
-     where model.proname = 'receive_record' and model.prorettype = pg_typeof(null::walpost_event) and other.proacl is not null
+     where model.proname = 'receive_record' and model.prorettype = pg_typeof(null::{schema}walpost_event) and other.proacl is not null
        and (starts_with(other.proname, 'walpost_')
-            or other.proname in ('retry_events', 'skip_event', 'open_partition', 'receive_next', 'check_bookmark'))
+            or other.proname in ('retry_events', 'skip_event', 'open_partition', 'receive_next', 'check_bookmark',
+                                 'try_open_partition', 'receive_one', 'retry_one', 'receive_batch'))
   loop
     execute statement;
   end loop;
@@ -1301,14 +1488,17 @@ begin
   for reader in
     select case grantee when 0 then 'public' else grantee::regrole::text end
       from pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
-     where reltype = pg_typeof(null::parked_events) and privilege_type = 'SELECT'
+     where reltype = pg_typeof(null::{schema}parked_events) and privilege_type = 'SELECT'
   loop
-    execute format('grant select on %s, %s to %s', pg_typeof(null::consumer_health), pg_typeof(null::consumer_failures), reader);
+    execute format('grant select on %s, %s to %s', pg_typeof(null::{schema}consumer_health), pg_typeof(null::{schema}consumer_failures), reader);
   end loop;
 end $$;
 -- This function is never called. It is created last, and so marks its version as complete.
-create or replace function walpost_version_14() returns void language sql as '';
+create or replace function {schema}walpost_version_15() returns void language sql as '';
 
 -- A migration tool may run further migrations in this transaction.
 perform set_config('lock_timeout', callers_timeout, true);
 end $walpost__$;
+$walpost_script$, '{schema}', coalesce(quote_ident(target) || '.', ''));
+  perform set_config('search_path', callers_path, true);
+end $walpost_schema$;
