@@ -92,9 +92,16 @@ func TestSpringStarter(t *testing.T) {
 	needJava(t)
 	dir := t.TempDir()
 	must.OK(t, copyExample(filepath.Join(root, "clients/spring"), dir))
+	recordings, err := filepath.Abs(filepath.Join(root, "test/compat/testdata"))
+	must.OK(t, err)
 	env := []string{
+		"DEBEZIUM_RECORDINGS=" + recordings,
 		"JDBC_URL=" + jdbcURL(t, testkit.Postgres(t, 0).NewDB(t)),
 		"KAFKA_BROKERS=" + strings.Join(testkit.Kafka(t).Addr(), ","),
 	}
-	runMaven(t, dir, env, []string{"BookmarkIT", "EventTest", "KafkaIT", "ListenerIT", "MigrationIT", "OutboxIT", "SliceIT"}, "test", "-Dtest=*Test,*IT")
+	classes := []string{
+		"BatchIT", "BookmarkIT", "EntityIT", "EventTest", "FailureIT", "InterceptorIT", "KafkaIT", "ListenerIT",
+		"MigrationIT", "OperationsIT", "OutboxIT", "PayloadIT", "RoundTripIT", "SliceIT", "TracingIT",
+	}
+	runMaven(t, dir, env, classes, "test", "-Dtest=*Test,*IT")
 }

@@ -2,9 +2,14 @@ package io.github.walpost.spring;
 
 import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.Types;
 import java.time.OffsetDateTime;
 import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.stream.Stream;
@@ -19,65 +24,108 @@ import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.ConnectionCallback;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.RowMapper;
+import org.springframework.jdbc.core.SqlParameterValue;
 
 /** One consumer's calls of the SQL functions, in the caller's transaction. An error that needs an operator is a {@link Fault}. */
 record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties.Consumer settings) {
     /** The version of the consumer's tables that these calls need. */
-    static final int VERSION = 14;
+    static final int VERSION = 15;
 
     private static final String OUTDATED = "The consumer's tables are missing or too old. Run walpost/consumer.sql from the starter's jar: add "
             + "classpath:walpost/flyway/consumer to spring.flyway.locations, or include walpost/liquibase/consumer.yaml in the Liquibase changelog";
-    private static final Set<String> OUTDATED_STATES = Set.of("42883", "42P01", "42703");
-    private static final Set<String> FAULT_STATES = Set.of("22023", "0A000", "WP002");
-    private static final String RECORD = "?, ?, ?, ?::bytea, ?::bytea, ?, ?, to_timestamp(nullif(?::bigint, -1) / 1000.0), ?::boolean, ?";
+    private static final Set<String> OUTDATED_STATES = Set.of("42883", "42P01", "42703", "3F000");
+    private static final Set<String> FAULT_STATES = Set.of("22023", "WP002");
+    private static final String RECORD = "?, ?, ?, ?, ?, ?, ?, to_timestamp(nullif(?, -1) / 1000.0), ?, ?";
+    /** The columns of an event whose record the caller has. */
+    private static final String EVENT = "outcome, reason, event_id, aggregate_type, aggregate_id, event_type, aggregate_version, schema_version, "
+            + "occurred_at, tenant_id, traceparent, tracestate, " + TransactionGuard.MARK;
     private static final RowMapper<Boolean> NOTHING = (row, number) -> true;
 
-    /** An event, and what to do with it. */
-    record Row(String outcome, OutboxMessage message) {}
+    /**
+     * An event, and what to do with it.
+     *
+     * @param reason why the event is or was parked
+     * @param message null if there is no event
+     * @param trace the event's traceparent and tracestate, as far as it has them
+     * @param due the parked event that can be applied after this one
+     */
+    record Row(String outcome, @Nullable String reason, @Nullable OutboxMessage message, Map<String, String> trace, @Nullable UUID due) {
+        /** The row of a tombstone, or of a retry that has found no event. */
+        static final Row NONE = new Row("none", null, null, Map.of(), null);
 
-    /** Where a partition starts, and the metadata for its commits. */
-    record Opening(long offset, String mark, @Nullable String warning) {}
-
-    void requireVersion() {
-        if (jdbc.queryForObject("select to_regproc(?)::text", String.class, "walpost_version_" + VERSION) == null) {
-            throw new Fault(OUTDATED, null);
+        boolean isToApply() {
+            return outcome.equals("apply");
         }
     }
 
-    Opening openPartition(TopicPartition partition, @Nullable OffsetAndMetadata committed, long earliest) {
-        return call("open_partition(?, ?, ?, ?, ?, ?, ?)",
-                (row, number) -> new Opening(row.getLong("start_offset"), row.getString("mark"), row.getString("warning")), null,
+    /** Where a partition starts, the metadata for its commits, and the number of records that the consumer may have missed. */
+    record Opening(long offset, String mark, @Nullable String warning, long lost) {}
+
+    /** Returns the name of one of the consumer's functions or tables, as it is written in a statement. */
+    String qualify(String object) {
+        return settings.schema() == null ? object : Database.quote(settings.schema()) + "." + object;
+    }
+
+    void requireVersion() {
+        if (jdbc.queryForObject("select to_regproc(?)::text", String.class, qualify("walpost_version_" + VERSION)) != null) {
+            return;
+        }
+        List<String> others = jdbc.queryForList("select nspname from pg_proc p join pg_namespace n on n.oid = pronamespace "
+                + "where proname = 'receive_record' and p.oid is distinct from to_regproc(?) order by 1", String.class, qualify("receive_record"));
+        String place = settings.schema() == null ? "on the search path" : "in the schema " + settings.schema();
+        throw new Fault(others.isEmpty() ? OUTDATED : "The consumer's tables of version " + VERSION + " are not " + place + ", but the schema "
+                + String.join(", ", others) + " has walpost's tables. To use those, set walpost.consumers." + key + ".schema=" + others.get(0)
+                + ". Otherwise run walpost/consumer.sql from the starter's jar; Liquibase needs the schema in its property walpost.schema", null);
+    }
+
+    /** Opens a partition, unless another transaction keeps its bookmark locked. */
+    Optional<Opening> openPartition(TopicPartition partition, @Nullable OffsetAndMetadata committed, long earliest) {
+        return call("*", "try_open_partition(?, ?, ?, ?, ?, ?, ?)",
+                (row, number) -> new Opening(row.getLong("start_offset"), row.getString("mark"), row.getString("warning"), row.getLong("lost")), null,
                 name, partition.topic(), partition.partition(), committed == null ? -1 : committed.offset(),
-                committed == null ? "" : committed.metadata().replace("\0", ""), earliest).get(0);
+                committed == null ? "" : committed.metadata().replace("\0", ""), earliest).stream().findFirst();
     }
 
     void checkBookmark(TopicPartition partition, long position) {
-        call("check_bookmark(?, ?, ?, ?)", NOTHING, null, partition.topic(), partition.partition(), position);
+        call("*", "check_bookmark(?, ?, ?, ?)", NOTHING, null, partition.topic(), partition.partition(), position);
     }
 
-    List<Row> receiveNext(long position, ConsumerRecord<byte[], byte[]> record) {
-        return call("receive_next(?, ?, " + RECORD + ")", ConsumerSql::toRow, record, position);
+    /** Decides on a record. Without a position it keeps no bookmark. */
+    Row receiveOne(@Nullable Long position, ConsumerRecord<byte[], byte[]> record) {
+        return addDue(call(EVENT, "receive_one(?, ?, " + RECORD + ")", (row, number) -> toRow(row, record), record, typed(Types.BIGINT, position)));
     }
 
-    List<Row> receiveRecord(ConsumerRecord<byte[], byte[]> record) {
-        return call("receive_record(?, " + RECORD + ")", ConsumerSql::toRow, record);
+    /** Releases the next parked event of an event's aggregate, or without an id of any aggregate that is due. */
+    Row retryOne(@Nullable UUID event) {
+        return addDue(call(EVENT + ", payload, topic, header_names, header_values", "retry_one(?, ?::uuid)", (row, number) -> toRow(row, null), null,
+                typed(Types.VARCHAR, Objects.toString(event, null))));
     }
 
-    List<Row> retryParked() {
-        return call("retry_parked(?)", ConsumerSql::toRow, null);
+    /** Decides on consecutive records of a partition, and returns a row for each. */
+    List<Row> receiveBatch(long position, List<ConsumerRecord<byte[], byte[]>> records) {
+        Header[] headers = records.stream().flatMap(record -> Arrays.stream(record.headers().toArray())).toArray(Header[]::new);
+        return call(EVENT, "receive_batch(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", (row, number) -> toRow(row, records.get(number)), null,
+                position, records.get(0).topic(), records.get(0).partition(), records.stream().mapToLong(ConsumerRecord::offset).toArray(),
+                records.stream().map(ConsumerRecord::key).toArray(byte[][]::new), records.stream().map(ConsumerRecord::value).toArray(byte[][]::new),
+                records.stream().mapToInt(record -> record.headers().toArray().length).toArray(), toNames(headers), toValues(headers),
+                records.stream().mapToLong(ConsumerRecord::timestamp).toArray(), typed(Types.BOOLEAN, settings.fromBeginning()), settings.anyId());
     }
 
     void parkRecord(UUID event, String why, @Nullable ConsumerRecord<byte[], byte[]> record) {
-        call(record == null ? "park_record(?, ?, ?)" : "park_record(?, ?, ?, " + RECORD + ")", NOTHING, record, event, toText(why));
+        call("*", record == null ? "park_record(?, ?, ?)" : "park_record(?, ?, ?, " + RECORD + ")", NOTHING, record, event, toText(why));
+    }
+
+    /** Makes one event due, or without an id all failed events, and returns their number. */
+    long retryEvents(@Nullable UUID event) {
+        return call("*", "retry_events(?, ?::uuid)", (row, number) -> row.getLong(1), null, event).get(0);
+    }
+
+    void skipEvent(UUID event, String why) {
+        call("*", "skip_event(?, ?, ?)", NOTHING, null, event, toText(why));
     }
 
     void resetConsumer() {
-        call("reset_consumer(?)", NOTHING, null);
-    }
-
-    /** Fails if a handler has caught a statement's error, or has violated a deferred constraint. */
-    void probe() {
-        jdbc.execute("set constraints all immediate; set constraints all deferred");
+        call("*", "reset_consumer(?)", NOTHING, null);
     }
 
     /** Calls sweep_consumer, which commits as it goes, so the caller must have no transaction. */
@@ -85,7 +133,7 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
         jdbc.execute((ConnectionCallback<Boolean>) connection -> {
             boolean before = connection.getAutoCommit();
             connection.setAutoCommit(true);
-            try (var statement = connection.prepareStatement("call sweep_consumer(?, ?::interval)")) {
+            try (var statement = connection.prepareStatement("call " + qualify("sweep_consumer(?, ?::interval)"))) {
                 statement.setString(1, name);
                 statement.setString(2, String.valueOf(settings.sweepKeep()));
                 return statement.execute();
@@ -96,17 +144,19 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
     }
 
     /** Calls a function with the consumer's name, the arguments, and the record if there is one. */
-    private <T> List<T> call(String function, RowMapper<T> mapper, @Nullable ConsumerRecord<byte[], byte[]> record, Object... arguments) {
+    private <T> List<T> call(String columns, String function, RowMapper<T> mapper, @Nullable ConsumerRecord<byte[], byte[]> record,
+            @Nullable Object... arguments) {
         Object[] all = Stream.of(new Object[] {name}, arguments, toArguments(record)).flatMap(Arrays::stream).toArray();
         try {
-            return jdbc.query("select * from " + function, mapper, all);
+            return jdbc.query("select " + columns + " from " + qualify(function), mapper, all);
         } catch (DataAccessException e) {
             if (e.getCause() instanceof SQLException cause && cause.getSQLState() != null) {
                 if (OUTDATED_STATES.contains(cause.getSQLState())) {
-                    throw new Fault(OUTDATED, e);
+                    throw new Fault(Fault.describe(e) + "\n  " + OUTDATED + ". If the search path changes with the tenant, set walpost.consumers."
+                            + key + ".schema to the tables' schema first", e);
                 }
                 if (FAULT_STATES.contains(cause.getSQLState())) {
-                    throw new Fault(withProperties(cause.getMessage()), e); // the driver's message includes the hint
+                    throw new Fault(withProperties(Fault.describe(e)), e);
                 }
             }
             throw e;
@@ -125,27 +175,64 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
             return new Object[0];
         }
         Header[] headers = record.headers().toArray();
-        String[] names = Arrays.stream(headers).map(header -> toText(header.key())).toArray(String[]::new);
-        byte[][] values = Arrays.stream(headers).map(Header::value).toArray(byte[][]::new);
-        return new Object[] {record.topic(), record.partition(), record.offset(), record.key(), record.value(), names, values,
-            record.timestamp(), settings.fromBeginning(), settings.anyId()};
+        return new Object[] {record.topic(), record.partition(), record.offset(), typed(Types.BINARY, record.key()), typed(Types.BINARY, record.value()),
+            toNames(headers), toValues(headers), record.timestamp(), typed(Types.BOOLEAN, settings.fromBeginning()), settings.anyId()};
+    }
+
+    /** Gives a type to an argument that may be null. After an untyped null, the driver spends an extra round trip on each call. */
+    private static SqlParameterValue typed(int type, @Nullable Object value) {
+        return new SqlParameterValue(type, value);
+    }
+
+    private static String[] toNames(Header[] headers) {
+        return Arrays.stream(headers).map(header -> toText(header.key())).toArray(String[]::new);
+    }
+
+    private static byte[][] toValues(Header[] headers) {
+        return Arrays.stream(headers).map(Header::value).toArray(byte[][]::new);
     }
 
     private static String toText(String text) {
         return text.replace('\0', '\ufffd'); // PostgreSQL's text cannot hold a NUL
     }
 
-    private static Row toRow(ResultSet row, int number) throws SQLException {
+    /** Combines an event's row with the row of its successor, which follows if that is due. */
+    private static Row addDue(List<Row> rows) {
+        Row first = rows.isEmpty() ? Row.NONE : rows.get(0);
+        return rows.size() < 2 ? first : new Row(first.outcome(), first.reason(), first.message(), first.trace(), rows.get(1).due());
+    }
+
+    /** Reads a row. The value, the topic and the headers come from the record if there is one. */
+    private static Row toRow(ResultSet row, @Nullable ConsumerRecord<byte[], byte[]> record) throws SQLException {
+        String outcome = row.getString("outcome");
+        UUID id = row.getObject("event_id", UUID.class);
+        if (outcome.equals("tombstone")) {
+            return Row.NONE;
+        }
+        if (outcome.equals("due")) {
+            return new Row(outcome, null, null, Map.of(), id);
+        }
+        Map<String, String> trace = new HashMap<>();
+        for (String field : List.of("traceparent", "tracestate")) {
+            Optional.ofNullable(row.getString(field)).ifPresent(value -> trace.put(field, value));
+        }
+        OffsetDateTime occurredAt = row.getObject("occurred_at", OffsetDateTime.class);
+        // A listener gets copies, so that it cannot change the record of the next attempt.
+        byte[] payload = record == null ? row.getBytes("payload") : record.value() == null ? null : record.value().clone();
+        Headers headers = record == null ? readHeaders(row) : new RecordHeaders(record.headers().toArray());
+        OutboxMessage message = new OutboxMessage(id, row.getString("aggregate_type"), row.getString("aggregate_id"), row.getString("event_type"),
+                payload, row.getObject("aggregate_version", Long.class), row.getInt("schema_version"), occurredAt == null ? null : occurredAt.toInstant(),
+                row.getString("tenant_id"), record == null ? row.getString("topic") : record.topic(), headers);
+        return new Row(outcome, row.getString("reason"), message, trace, null);
+    }
+
+    private static Headers readHeaders(ResultSet row) throws SQLException {
         String[] names = (String[]) row.getArray("header_names").getArray();
         Object[] values = (Object[]) row.getArray("header_values").getArray();
         Headers headers = new RecordHeaders();
         for (int i = 0; i < names.length; i++) {
             headers.add(names[i], (byte[]) values[i]);
         }
-        OffsetDateTime occurredAt = row.getObject("occurred_at", OffsetDateTime.class);
-        return new Row(row.getString("outcome"), new OutboxMessage(row.getObject("event_id", UUID.class), row.getString("aggregate_type"),
-                row.getString("aggregate_id"), row.getString("event_type"), row.getBytes("payload"), row.getObject("aggregate_version", Long.class),
-                row.getInt("schema_version"), occurredAt == null ? null : occurredAt.toInstant(), row.getString("tenant_id"),
-                row.getString("topic"), headers));
+        return headers;
     }
 }

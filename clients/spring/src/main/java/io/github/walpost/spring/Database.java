@@ -10,9 +10,13 @@ import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.util.Assert;
+import org.springframework.util.ClassUtils;
 
 /** A transaction manager, and a template whose statements run in its transactions. */
-record Database(PlatformTransactionManager manager, JdbcTemplate jdbc) {
+record Database(PlatformTransactionManager manager, JdbcTemplate jdbc, @Nullable Jpa jpa) {
+    private static final boolean JPA = ClassUtils.isPresent("org.springframework.orm.jpa.EntityManagerHolder", Database.class.getClassLoader())
+            && ClassUtils.isPresent("jakarta.persistence.EntityManager", Database.class.getClassLoader());
+
     /** Finds the named beans. One name is enough, and without any, the primary transaction manager decides. */
     static Database find(BeanFactory beans, @Nullable String dataSourceName, @Nullable String managerName) {
         List<PlatformTransactionManager> managers;
@@ -31,7 +35,23 @@ record Database(PlatformTransactionManager manager, JdbcTemplate jdbc) {
         Assert.state(managers.size() == 1, () -> "Set walpost's transaction-manager to a bean that manages the data source " + dataSourceName);
         DataSource dataSource = dataSourceOf(managers.get(0));
         Assert.state(dataSource != null, "Set walpost's transaction-manager to a JdbcTransactionManager or a JpaTransactionManager");
-        return new Database(managers.get(0), new JdbcTemplate(dataSource));
+        return new Database(managers.get(0), new JdbcTemplate(dataSource), JPA ? Jpa.of(managers.get(0)) : null);
+    }
+
+    /** Returns a name as a quoted SQL identifier. */
+    static String quote(String name) {
+        return '"' + name.replace("\"", "\"\"") + '"';
+    }
+
+    DataSource dataSource() {
+        return jdbc.getDataSource();
+    }
+
+    /** Detaches JPA's entities, so that the transaction's next listener reads them from the database. */
+    void clearEntities() {
+        if (jpa != null) {
+            jpa.clear();
+        }
     }
 
     /** Returns the manager's data source. The managers for JDBC and JPA have this property, but no common interface. */

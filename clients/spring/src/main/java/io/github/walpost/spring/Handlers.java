@@ -1,15 +1,23 @@
 package io.github.walpost.spring;
 
+import io.github.walpost.spring.ConsumerSql.Row;
 import java.lang.reflect.Method;
-import java.lang.reflect.Type;
 import java.util.Arrays;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import org.springframework.aop.support.AopUtils;
-import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.annotation.BeanFactoryAnnotationUtils;
+import org.springframework.beans.factory.config.BeanExpressionContext;
+import org.springframework.beans.factory.config.ConfigurableBeanFactory;
+import org.springframework.core.BridgeMethodResolver;
+import org.springframework.core.GenericTypeResolver;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -21,78 +29,112 @@ import org.springframework.util.ReflectionUtils;
 import org.springframework.util.StringUtils;
 import tools.jackson.databind.json.JsonMapper;
 
-/** One consumer's {@link OutboxListener} methods, by event type and schema version. */
+/** One consumer's {@link OutboxListener} methods, by aggregate type, event type and schema version. */
 final class Handlers {
+    private static final Logger LOG = LoggerFactory.getLogger(Handlers.class);
     private static final Set<Integer> JOINING = Set.of(
             TransactionDefinition.PROPAGATION_REQUIRED, TransactionDefinition.PROPAGATION_MANDATORY, TransactionDefinition.PROPAGATION_SUPPORTS);
+    private static final Set<Integer> ISOLATIONS = Set.of(TransactionDefinition.ISOLATION_DEFAULT, TransactionDefinition.ISOLATION_READ_COMMITTED);
+    /** Bounds the memory for ignored types, whose names come from the records. */
+    private static final int MAX_LOGGED_TYPES = 1000;
 
-    private record Handler(Object bean, Method method) {}
+    /** A listener method, and the source of each of its arguments. */
+    record Handler(Object bean, Method method, List<Function<OutboxMessage, @Nullable Object>> arguments) {
+        void call(OutboxMessage message) {
+            ReflectionUtils.invokeMethod(method, bean, arguments.stream().map(argument -> argument.apply(message)).toArray());
+        }
+    }
 
-    private final Map<String, Map<Integer, Handler>> byType = new HashMap<>();
-    private final BeanFactory beans;
+    /** A kind of event. The empty aggregate type stands for all. */
+    private record Kind(String aggregateType, String type) {}
+
+    private final Map<Kind, Map<Integer, Handler>> byKind = new HashMap<>();
+    private final Set<Kind> ignored = ConcurrentHashMap.newKeySet();
+    private final String consumer;
+    private final ConfigurableBeanFactory beans;
     private final PlatformTransactionManager manager;
     private final JsonMapper json;
 
-    Handlers(BeanFactory beans, PlatformTransactionManager manager, JsonMapper json) {
+    Handlers(String consumer, ConfigurableBeanFactory beans, PlatformTransactionManager manager, JsonMapper json) {
+        this.consumer = consumer;
         this.beans = beans;
         this.manager = manager;
         this.json = json;
     }
 
-    /** Adds a method of the bean's class, or refuses it if its work could end up outside the consumer's transaction. */
+    /** Resolves the placeholders and expressions of an annotation's attribute. An expression can have several values. */
+    static List<String> resolve(ConfigurableBeanFactory beans, String attribute) {
+        String text = beans.resolveEmbeddedValue(attribute);
+        Assert.state(text != null && !text.contains("${"), "@OutboxListener has the unresolved placeholder " + attribute);
+        Object value = beans.getBeanExpressionResolver().evaluate(text, new BeanExpressionContext(beans, null));
+        Assert.state(value != null, "@OutboxListener has the expression " + attribute + ", whose value is null");
+        return value instanceof String single ? List.of(single) : List.of(beans.getTypeConverter().convertIfNecessary(value, String[].class));
+    }
+
+    /** Adds a method of the bean's class, or refuses it if it would not run as its annotations say. */
     void add(Object bean, Class<?> type, Method method, OutboxListener listener) {
         String name = "@OutboxListener " + type.getName() + "." + method.getName();
         boolean async = AnnotatedElementUtils.hasAnnotation(method, Async.class) || AnnotatedElementUtils.hasAnnotation(type, Async.class);
         Assert.state(!async && method.getReturnType() == void.class, name + " must be synchronous and return void");
-        Assert.state(joinsTransaction(type, method), name + " must run in the consumer's transaction. Remove its @Transactional");
+        checkTransaction(name, new AnnotationTransactionAttributeSource(false).getTransactionAttribute(method, type));
         Assert.state(Arrays.stream(method.getParameterTypes()).filter(parameter -> parameter != OutboxMessage.class).count() <= 1,
                 name + " may take only an OutboxMessage and the payload");
-        Assert.state(listener.value().length > 0 && listener.schemaVersions().length > 0, name + " needs an event type and a schema version");
-        Handler handler = new Handler(bean, AopUtils.selectInvocableMethod(method, bean.getClass()));
+        List<Kind> kinds = Arrays.stream(listener.value()).flatMap(attribute -> resolve(beans, attribute).stream()).flatMap(
+                eventType -> resolve(beans, listener.aggregateType()).stream().map(aggregateType -> new Kind(aggregateType, eventType))).toList();
+        Assert.state(!kinds.isEmpty() && listener.schemaVersions().length > 0, name + " needs an event type and a schema version");
+        Handler handler = new Handler(bean, AopUtils.selectInvocableMethod(method, bean.getClass()), toArguments(type, method));
         ReflectionUtils.makeAccessible(handler.method());
-        for (String eventType : listener.value()) {
+        for (Kind kind : kinds) {
             for (int version : listener.schemaVersions()) {
-                Handler other = byType.computeIfAbsent(eventType, key -> new HashMap<>()).put(version, handler);
+                Handler other = byKind.computeIfAbsent(kind, key -> new HashMap<>()).put(version, handler);
                 Assert.state(other == null, () -> name + " has the same event type and schema version as " + other.method());
             }
         }
     }
 
-    private boolean joinsTransaction(Class<?> type, Method method) {
-        TransactionAttribute attribute = new AnnotationTransactionAttributeSource(false).getTransactionAttribute(method, type);
+    private void checkTransaction(String name, @Nullable TransactionAttribute attribute) {
         if (attribute == null) {
-            return true;
+            return;
         }
         String qualifier = attribute.getQualifier();
-        return JOINING.contains(attribute.getPropagationBehavior()) && (!StringUtils.hasText(qualifier)
-                || BeanFactoryAnnotationUtils.qualifiedBeanOfType(beans, PlatformTransactionManager.class, qualifier) == manager);
+        boolean sameManager = !StringUtils.hasText(qualifier)
+                || BeanFactoryAnnotationUtils.qualifiedBeanOfType(beans, PlatformTransactionManager.class, beans.resolveEmbeddedValue(qualifier)) == manager;
+        Assert.state(sameManager && JOINING.contains(attribute.getPropagationBehavior()),
+                name + " must run in the consumer's transaction. Remove its @Transactional");
+        Assert.state(ISOLATIONS.contains(attribute.getIsolationLevel()),
+                name + " runs at the isolation level READ COMMITTED. Remove its isolation, and lock the rows that it reads");
+    }
+
+    private List<Function<OutboxMessage, @Nullable Object>> toArguments(Class<?> type, Method method) {
+        return Arrays.stream(BridgeMethodResolver.findBridgedMethod(method).getGenericParameterTypes())
+                .<Function<OutboxMessage, @Nullable Object>>map(parameter -> {
+                    if (parameter == OutboxMessage.class) {
+                        return message -> message;
+                    }
+                    PayloadReader reader = new PayloadReader(json, GenericTypeResolver.resolveType(parameter, type));
+                    return message -> reader.read(message.payload());
+                }).toList();
     }
 
     boolean isEmpty() {
-        return byType.isEmpty();
+        return byKind.isEmpty();
     }
 
-    /** Calls the event's method, and reports whether it has one. */
-    boolean call(OutboxMessage message) {
-        Map<Integer, Handler> versions = byType.get(message.type());
-        if (versions == null) {
-            Assert.state(!message.type().isEmpty(), "The record has no event type. If its topic has only one, add \"\" to that @OutboxListener");
-            return false;
+    /** Returns the handler of an event that is to be applied, or null if the event is ignored. It throws if the event needs one that is missing. */
+    @Nullable Handler find(Row row) {
+        OutboxMessage message = row.message();
+        Kind kind = new Kind(message.aggregateType(), message.type());
+        Map<Integer, Handler> versions = byKind.getOrDefault(kind, byKind.get(new Kind("", message.type())));
+        if (versions != null) {
+            Handler handler = versions.get(message.schemaVersion());
+            Assert.state(handler != null, () -> "No @OutboxListener reads schema version " + message.schemaVersion() + " of " + message.type());
+            return handler;
         }
-        Handler handler = versions.get(message.schemaVersion());
-        Assert.state(handler != null, () -> "No @OutboxListener reads schema version " + message.schemaVersion() + " of " + message.type());
-        Object[] arguments = Arrays.stream(handler.method().getGenericParameterTypes()).map(type -> toArgument(message, type)).toArray();
-        ReflectionUtils.invokeMethod(handler.method(), handler.bean(), arguments);
-        return true;
-    }
-
-    private @Nullable Object toArgument(OutboxMessage message, Type type) {
-        if (type == OutboxMessage.class) {
-            return message;
+        Assert.state(!message.type().isEmpty(), "The record has no event type. If its topic has only one, add \"\" to that @OutboxListener");
+        Assert.state(!"failed".equals(row.reason()), () -> "The event has failed before, and no @OutboxListener has its type " + message.type());
+        if (ignored.size() < MAX_LOGGED_TYPES && ignored.add(kind)) {
+            LOG.warn("Consumer {} ignores the events of type {} of {}, because no @OutboxListener has that type", consumer, kind.type(), kind.aggregateType());
         }
-        if (type == byte[].class || message.payload() == null) {
-            return message.payload();
-        }
-        return json.readValue(message.payload(), json.constructType(type));
+        return null;
     }
 }

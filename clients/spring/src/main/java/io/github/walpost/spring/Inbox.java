@@ -1,147 +1,149 @@
 package io.github.walpost.spring;
 
 import io.github.walpost.spring.ConsumerSql.Row;
-import java.sql.SQLException;
 import java.sql.SQLTransientConnectionException;
+import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
 import java.util.UUID;
-import java.util.function.Supplier;
-import java.util.regex.Pattern;
+import java.util.function.Function;
 import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.apache.kafka.common.TopicPartition;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.core.NestedExceptionUtils;
-import org.springframework.transaction.TransactionStatus;
-import org.springframework.transaction.support.TransactionSynchronization;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
-import org.springframework.transaction.support.TransactionTemplate;
-import org.springframework.util.Assert;
 import org.springframework.util.ReflectionUtils;
 
-/** One consumer's transactions: it runs the handlers for the rows of a SQL function, and parks the events that fail. */
-final class Inbox {
+/** One consumer's handling of events: it attempts each one, and parks those that keep failing. */
+record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List<OutboxInterceptor> interceptors, Tracing tracing, Metrics metrics) {
     private static final Logger LOG = LoggerFactory.getLogger(Inbox.class);
-    /** The SQLSTATEs that are not the event's fault. 25P02 means that the handler has caught a statement's error. */
-    private static final Pattern OUTAGE = Pattern.compile("(?!25P02)(08|25|40|53|55|57|58).*");
+    /** A record gets a third attempt only if the first two took less time than this. */
+    private static final Duration THIRD_ATTEMPT_WITHIN = Duration.ofSeconds(2);
 
-    private final ConsumerSql sql;
-    private final Handlers handlers;
-    private final TransactionTemplate transaction;
-
-    Inbox(ConsumerSql sql, Handlers handlers, Database database) {
-        this.sql = sql;
-        this.handlers = handlers;
-        this.transaction = new TransactionTemplate(database.manager());
-        this.transaction.setIsolationLevel(TransactionTemplate.ISOLATION_READ_COMMITTED);
+    /** Applies or parks a record's event. After an exception, the record must be received again. */
+    Row receive(long position, ConsumerRecord<byte[], byte[]> record) {
+        long started = System.nanoTime();
+        Function<@Nullable UUID, Row> query = known -> sql.receiveOne(position, record);
+        Attempt attempt = attempt(query);
+        for (int number = 1; needsParking(attempt) && !isOutage(attempt.failure()); number++) {
+            if (number == 3 || number == 2 && since(started).compareTo(THIRD_ATTEMPT_WITHIN) >= 0) {
+                // The check keeps a restored database from holding the rewound events after this one.
+                park(attempt, record, () -> sql.checkBookmark(new TopicPartition(record.topic(), record.partition()), position));
+                return count(requireCommit(attempt(query)), since(started)); // moves the bookmark
+            }
+            LOG.warn("Consumer {} failed on event {}, and will try again: {}", sql.name(), attempt.event(), Fault.describe(attempt.failure()));
+            attempt = attempt(query);
+        }
+        return count(requireCommit(attempt), since(started));
     }
 
-    ConsumerSql sql() {
-        return sql;
+    /**
+     * Makes one attempt on the next parked event of an event's aggregate, or without an id of any aggregate that is due.
+     * The event backs off after an outage too, or one that times out would block the other retries.
+     */
+    Row retry(@Nullable UUID due) {
+        long started = System.nanoTime();
+        Attempt attempt = attempt(known -> sql.retryOne(known == null ? due : known));
+        if (!needsParking(attempt)) {
+            return count(requireCommit(attempt), since(started));
+        }
+        park(attempt, null, () -> {});
+        metrics.countEvent("parked", since(started));
+        return new Row("gap", "failed", attempt.row().message(), attempt.row().trace(), null);
     }
 
-    Handlers handlers() {
-        return handlers;
+    /** Applies a batch. After an exception, its records must be received one by one. */
+    void receive(Batch batch) {
+        long started = System.nanoTime();
+        Batch.Result result = batch.apply();
+        Duration each = since(started).dividedBy(result.rows().size());
+        result.rows().forEach(row -> count(row, each));
+        metrics.countAttempts("applied", result.handled());
     }
 
-    TransactionTemplate transaction() {
-        return transaction;
-    }
-
-    /** Applies or parks a record's events. After an exception, the record must be received again. */
-    void receive(long position, ConsumerRecord<byte[], byte[]> record) {
-        process(() -> sql.receiveNext(position, record), record);
-    }
-
-    /** Retries one aggregate's parked events, and reports whether any were due. */
-    boolean retry() {
-        return !process(sql::retryParked, null).isEmpty();
-    }
-
-    /** Applies a record's events without a bookmark and without parking, and returns the record's outcome. */
+    /** Applies a record's event and those that it releases, without a bookmark and without parking, and returns the record's outcome. */
     String deliver(ConsumerRecord<byte[], byte[]> record) {
-        return new Attempt().run(() -> sql.receiveRecord(record)).get(0).outcome();
-    }
-
-    private List<Row> process(Supplier<List<Row>> query, @Nullable ConsumerRecord<byte[], byte[]> record) {
-        while (true) { // a failure rolls back the other events too, so the query runs again
-            Attempt attempt = new Attempt();
-            try {
-                return attempt.run(query);
-            } catch (RuntimeException | Error e) {
-                UUID event = attempt.event;
-                Throwable failure = Objects.requireNonNullElse(attempt.failure, e);
-                boolean rollbackFailed = failure != e;
-                // A retry backs off after an outage too, or an event that times out would block the other retries.
-                if (event == null || record != null && (rollbackFailed || isOutage(failure))) {
-                    ReflectionUtils.rethrowRuntimeException(failure);
-                }
-                String why = NestedExceptionUtils.getMostSpecificCause(failure).toString();
-                transaction.executeWithoutResult(status -> sql.parkRecord(event, why, record));
-                LOG.error("Consumer {} failed on event {}, which is parked for a retry", sql.name(), event, failure);
+        transactions.inPlain(sql::requireVersion);
+        Attempt first = requireSuccess(Attempt.run(this, known -> sql.receiveOne(null, record)));
+        for (Row row = first.row(); row.due() != null; ) {
+            if (transactions.isCallerInTransaction()) {
+                transactions.database().clearEntities();
             }
+            UUID due = row.due();
+            row = requireSuccess(Attempt.run(this, known -> sql.retryOne(known == null ? due : known))).row();
         }
+        return first.row().isToApply() && first.event() == null ? "ignored" : first.row().outcome();
     }
 
-    /** Reports whether the failure is the database's or another service's. The outermost SQLException decides. */
+    Tracing.Span startSpan(Row row) {
+        return tracing.start(sql.name(), row);
+    }
+
+    private Attempt attempt(Function<@Nullable UUID, Row> query) {
+        Attempt attempt = Attempt.run(this, query);
+        if (attempt.event() != null) {
+            metrics.countAttempts(attempt.isCommitted() ? "applied" : "failed", 1);
+        }
+        return attempt;
+    }
+
+    /** Reports whether an attempt has failed because of its event. */
+    private static boolean needsParking(Attempt attempt) {
+        return !attempt.isCommitted() && attempt.event() != null && !(attempt.failure() instanceof Fault);
+    }
+
+    /** Reports whether a failure or one of its causes means that the database or another service is down. */
     private boolean isOutage(Throwable failure) {
-        List<Throwable> causes = Stream.iterate(failure, Objects::nonNull, Throwable::getCause).limit(100).toList();
-        return causes.stream().anyMatch(cause -> sql.settings().outageExceptions().stream().anyMatch(type -> type.isInstance(cause)))
-                || causes.stream().filter(SQLException.class::isInstance).map(SQLException.class::cast).limit(1).anyMatch(
-                        e -> e instanceof SQLTransientConnectionException || OUTAGE.matcher(String.valueOf(e.getSQLState())).matches());
+        return Stream.iterate(failure, Objects::nonNull, Throwable::getCause).limit(100).anyMatch(cause -> cause instanceof SQLTransientConnectionException
+                || sql.settings().outageExceptions().stream().anyMatch(type -> type.isInstance(cause)));
     }
 
-    /** One transaction, and what has gone wrong in it. */
-    private final class Attempt {
-        /** The last event that reached a handler. A failed commit counts as its failure. */
-        private @Nullable UUID event;
-        /** The failure before the rollback, whose own exception replaces it after a lost connection. */
-        private @Nullable Throwable failure;
+    private void park(Attempt attempt, @Nullable ConsumerRecord<byte[], byte[]> record, Runnable check) {
+        transactions.inPlain(() -> {
+            check.run();
+            sql.parkRecord(attempt.event(), NestedExceptionUtils.getMostSpecificCause(attempt.failure()).toString(), record);
+        });
+        LOG.error("Consumer {} failed on event {}, which is parked for a retry", sql.name(), attempt.event(), attempt.failure());
+    }
 
-        List<Row> run(Supplier<List<Row>> query) {
-            return transaction.execute(status -> {
-                try {
-                    List<Row> rows = query.get();
-                    rows.forEach(row -> apply(row, status));
-                    probeAfterCallbacks(status);
-                    return rows;
-                } catch (RuntimeException | Error e) {
-                    failure = e;
-                    throw e;
-                }
-            });
+    private Row requireCommit(Attempt attempt) {
+        if (!attempt.isCommitted()) {
+            ReflectionUtils.rethrowRuntimeException(attempt.failure());
         }
+        if (attempt.failure() != null) {
+            LOG.error("Consumer {} has applied event {}, but code after its commit failed", sql.name(), attempt.event(), attempt.failure());
+        }
+        return attempt.row();
+    }
 
-        private void apply(Row row, TransactionStatus status) {
-            OutboxMessage message = row.message();
-            if (row.outcome().equals("apply")) {
-                event = message.id();
-                if (handlers.call(message)) {
-                    probe(status);
-                }
-            } else if (!row.outcome().equals("duplicate")) {
-                LOG.warn("Consumer {} did not apply event {} of {} {}: {}", sql.name(), message.id(), message.aggregateType(), message.aggregateId(), row.outcome());
-            }
+    private static Attempt requireSuccess(Attempt attempt) {
+        if (attempt.failure() != null) {
+            ReflectionUtils.rethrowRuntimeException(attempt.failure());
         }
+        return attempt;
+    }
 
-        private void probe(TransactionStatus status) {
-            Assert.state(!status.isRollbackOnly(), "The listener caught an exception that had marked the transaction rollback-only");
-            status.flush();
-            sql.probe();
+    /** Counts a committed row, and logs an event that has had no effect. */
+    private Row count(Row row, Duration took) {
+        OutboxMessage message = row.message();
+        if (message == null) {
+            return row;
         }
+        metrics.countEvent(switch (row.outcome()) {
+            case "apply" -> "applied";
+            case "gap" -> "held".equals(row.reason()) || "too_old".equals(row.reason()) ? row.reason() : "parked";
+            default -> row.outcome();
+        }, took);
+        if (!row.isToApply() && !row.outcome().equals("duplicate")) {
+            LOG.warn("Consumer {} did not apply event {} of {} {}: {}", sql.name(), message.id(), message.aggregateType(), message.aggregateId(),
+                    row.reason() == null ? row.outcome() : row.outcome() + ", parked as " + row.reason());
+        }
+        return row;
+    }
 
-        /** Repeats the probe after the handlers' BEFORE_COMMIT callbacks, which can catch a statement's error too. */
-        private void probeAfterCallbacks(TransactionStatus status) {
-            if (!TransactionSynchronizationManager.getSynchronizations().isEmpty()) {
-                TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                    @Override
-                    public void beforeCommit(boolean readOnly) {
-                        probe(status);
-                    }
-                });
-            }
-        }
+    private static Duration since(long started) {
+        return Duration.ofNanos(System.nanoTime() - started);
     }
 }

@@ -1,47 +1,44 @@
 package io.github.walpost.spring;
 
-import java.nio.ByteBuffer;
-import java.nio.charset.CharacterCodingException;
-import java.nio.charset.StandardCharsets;
-import java.sql.Types;
-import java.time.ZoneOffset;
-import java.util.Arrays;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.UUID;
-import java.util.stream.Collectors;
-import org.springframework.jdbc.core.JdbcTemplate;
-import org.springframework.jdbc.core.SqlParameterValue;
+import java.util.WeakHashMap;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
-import org.springframework.util.ClassUtils;
 import org.springframework.util.function.SingletonSupplier;
 import tools.jackson.databind.json.JsonMapper;
 
 /** Writes events to the outbox table, in the caller's transaction. */
 public class Outbox {
-    private static final boolean TRACING = ClassUtils.isPresent("io.opentelemetry.api.trace.Span", Outbox.class.getClassLoader());
-    private static final String INSERT = """
-            insert into %s (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
-                            payload, occurred_at, tenant_id, traceparent, tracestate, headers)
-            values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?::jsonb)""";
-    private static final String IS_BINARY = "select atttypid = 'bytea'::regtype from pg_attribute where attrelid = ?::regclass and attname = 'payload'";
+    /** Identifies an event object without keeping its payload in memory. */
+    private record Identity(UUID id, int object) {
+        Identity(OutboxEvent event) {
+            this(event.id(), System.identityHashCode(event));
+        }
+    }
 
-    private final JdbcTemplate jdbc;
+    private final Database database;
     private final TransactionTemplate transaction;
-    private final String table;
+    private final SingletonSupplier<OutboxTable> table;
     private final JsonMapper json;
-    private final SingletonSupplier<Boolean> binary;
+    private final Tracing tracing;
+    /** The events that each transaction has written. The key is the holder of its connection, which Spring creates for each transaction. */
+    private final Map<Object, Set<Identity>> written = Collections.synchronizedMap(new WeakHashMap<>());
 
-    Outbox(Database database, String table, JsonMapper json) {
-        this.jdbc = database.jdbc();
+    Outbox(Database database, String table, JsonMapper json, Tracing tracing) {
+        this.database = database;
         this.transaction = new TransactionTemplate(database.manager());
         this.transaction.setPropagationBehavior(TransactionTemplate.PROPAGATION_MANDATORY);
-        this.table = Arrays.stream(table.split("\\.", 2)).map(name -> '"' + name.replace("\"", "\"\"") + '"').collect(Collectors.joining("."));
+        this.table = SingletonSupplier.of(() -> OutboxTable.inspect(database.jdbc(), table));
         this.json = json;
-        this.binary = SingletonSupplier.of(() -> jdbc.queryForObject(IS_BINARY, Boolean.class, this.table));
+        this.tracing = tracing;
     }
 
     /** Writes an event without a version, as {@link #emit(OutboxEvent)} does. */
@@ -51,22 +48,51 @@ public class Outbox {
 
     /**
      * Flushes JPA's changes, writes the event, and returns its id. If the write fails, the transaction can only roll back.
+     * In an entity callback it does not flush. A transaction writes one event object only once.
      *
      * @throws IllegalTransactionStateException if no transaction is open on the outbox's database
      */
     public UUID emit(OutboxEvent event) {
+        return emitAll(List.of(event)).get(0);
+    }
+
+    /**
+     * Writes events in their order as {@link #emit(OutboxEvent)} does, and returns their ids. It flushes once and sends one JDBC batch.
+     * Use it for an import, because each flush checks all of the transaction's entities.
+     */
+    public List<UUID> emitAll(List<OutboxEvent> events) {
         if (!TransactionSynchronizationManager.isSynchronizationActive() || isInAfterCommit()) {
             throw new IllegalTransactionStateException("emit needs an open transaction. Call it in the @Transactional method that changes the aggregate");
         }
         transaction.executeWithoutResult(status -> {
-            status.flush(); // locks the aggregate's row before the event is inserted
-            Map<String, String> trace = TRACING ? TraceContext.current() : Map.of();
-            String headers = event.headers().isEmpty() ? null : JsonMapper.shared().writeValueAsString(event.headers());
-            jdbc.update(INSERT.formatted(table), event.id(), event.aggregateType(), event.aggregateId(), event.version(), event.type(),
-                    event.schemaVersion(), toColumn(event.encodePayload(json)), event.occurredAt().atOffset(ZoneOffset.UTC), event.tenantId(),
-                    trace.get("traceparent"), trace.get("tracestate"), headers);
+            // Both branches lock the aggregate's row before its event is inserted.
+            if (database.jpa() != null && database.jpa().isInCallback()) {
+                database.jpa().sendBatchedStatements();
+            } else {
+                status.flush();
+            }
+            insert(events);
         });
-        return event.id();
+        return events.stream().map(OutboxEvent::id).toList();
+    }
+
+    private void insert(List<OutboxEvent> events) {
+        OutboxTable target = table();
+        Map<String, String> trace = tracing.currentFields();
+        Set<Identity> earlier = written.computeIfAbsent(TransactionSynchronizationManager.getResource(database.dataSource()), key -> new HashSet<>());
+        List<Object[]> rows = new ArrayList<>();
+        for (OutboxEvent event : events) {
+            Object[] row = target.toRow(event, event.encodePayload(json), trace);
+            if (earlier.contains(new Identity(event))) {
+                target.insert(rows);
+                rows.clear();
+                target.insertAgain(row);
+            } else {
+                rows.add(row);
+            }
+        }
+        target.insert(rows);
+        events.forEach(event -> earlier.add(new Identity(event)));
     }
 
     /** Reports whether the caller is an afterCommit callback of the current transaction, which Spring still shows as active. */
@@ -76,22 +102,7 @@ public class Outbox {
                 frame -> frame.getMethodName().equals("afterCommit") && callbacks.stream().anyMatch(frame.getDeclaringClass()::isInstance)));
     }
 
-    private Object toColumn(byte[] payload) {
-        if (binary.obtain()) {
-            return payload;
-        }
-        try {
-            return new SqlParameterValue(Types.OTHER, StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(payload)).toString());
-        } catch (CharacterCodingException e) {
-            throw new IllegalArgumentException("The payload is not UTF-8, so the outbox needs a bytea column for it", e);
-        }
-    }
-
-    JdbcTemplate jdbc() {
-        return jdbc;
-    }
-
-    String table() {
-        return table;
+    OutboxTable table() {
+        return table.obtain();
     }
 }

@@ -1,6 +1,7 @@
 package io.github.walpost.spring;
 
 import java.util.Map;
+import org.springframework.boot.actuate.autoconfigure.endpoint.condition.ConditionalOnAvailableEndpoint;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
@@ -12,13 +13,23 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import tools.jackson.databind.json.JsonMapper;
 
-/** Configures the consumers of {@code walpost.consumers}, and their health indicator. */
+/** Configures the consumers of {@code walpost.consumers}, their health indicator and their Actuator endpoint. */
 @AutoConfiguration
 @EnableConfigurationProperties(WalpostProperties.class)
 public final class OutboxConsumerAutoConfiguration {
     @Bean
     OutboxConsumers walpostConsumers(ConfigurableApplicationContext context, WalpostProperties properties, JsonMapper json) {
         return new OutboxConsumers(context, properties, json);
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(ConditionalOnAvailableEndpoint.class)
+    static class EndpointConfiguration {
+        @Bean
+        @ConditionalOnAvailableEndpoint
+        WalpostEndpoint walpostEndpoint(OutboxConsumers consumers) {
+            return new WalpostEndpoint(consumers);
+        }
     }
 
     @Configuration(proxyBeanMethods = false)

@@ -2,6 +2,7 @@ package io.github.walpost.spring;
 
 import java.lang.reflect.Method;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import org.jspecify.annotations.Nullable;
@@ -29,11 +30,12 @@ public class OutboxConsumers implements SmartInitializingSingleton, SmartLifecyc
      * A consumer's state.
      *
      * @param partitions the number of partitions that this instance reads
-     * @param problem why the consumer has stopped, or has been blocked for a minute
+     * @param problem why the consumer has stopped, or which of its partitions and tasks have been blocked for a minute, each with its error
      */
     public record Status(boolean running, int partitions, @Nullable String problem) {}
 
     private static final Logger LOG = LoggerFactory.getLogger(OutboxConsumers.class);
+    private static final boolean MICROMETER = ClassUtils.isPresent("io.micrometer.core.instrument.MeterRegistry", OutboxConsumers.class.getClassLoader());
 
     private final ConfigurableApplicationContext context;
     private final WalpostProperties properties;
@@ -51,10 +53,9 @@ public class OutboxConsumers implements SmartInitializingSingleton, SmartLifecyc
     public void afterSingletonsInstantiated() {
         ConfigurableListableBeanFactory beans = context.getBeanFactory();
         properties.consumers().forEach((key, settings) -> {
-            Database database = Database.find(beans, settings.dataSource(), settings.transactionManager());
             String group = settings.group() == null ? key : settings.group();
             Assert.state(inboxes.values().stream().noneMatch(other -> other.sql().name().equals(group)), "Two of walpost.consumers have the group " + group);
-            inboxes.put(key, new Inbox(new ConsumerSql(database.jdbc(), key, group, settings), new Handlers(beans, database.manager(), json), database));
+            inboxes.put(key, createInbox(key, group, settings));
         });
         for (String name : beans.getBeanNamesForType(Object.class)) {
             Class<?> type = AutoProxyUtils.determineTargetClass(beans, name);
@@ -65,10 +66,27 @@ public class OutboxConsumers implements SmartInitializingSingleton, SmartLifecyc
         inboxes.forEach((key, inbox) -> Assert.state(!inbox.handlers().isEmpty(), "walpost.consumers." + key + " has no @OutboxListener method"));
     }
 
+    private Inbox createInbox(String key, String group, WalpostProperties.Consumer settings) {
+        ConfigurableListableBeanFactory beans = context.getBeanFactory();
+        Database database = Database.find(beans, settings.dataSource(), settings.transactionManager());
+        List<OutboxInterceptor> interceptors = beans.getBeanProvider(OutboxInterceptor.class).orderedStream().toList();
+        Assert.state(!interceptors.isEmpty() || database.jpa() == null || !database.jpa().hasTenantResolver(), "Hibernate asks its tenant resolver "
+                + "before an @OutboxListener runs, so the consumer " + key + " would write to the default tenant. Add an OutboxInterceptor bean that "
+                + "sets the event's tenant. If the listeners need no tenant, one that only proceeds ends this refusal: (event, proceed) -> proceed.run()");
+        Assert.state(interceptors.isEmpty() || settings.batch() == 1,
+                "An OutboxInterceptor runs around one event's transaction. Remove walpost.consumers." + key + ".batch");
+        ConsumerSql sql = new ConsumerSql(database.jdbc(), key, group, settings);
+        Transactions transactions = new Transactions(database);
+        return new Inbox(sql, transactions, new Handlers(group, beans, database.manager(), json), interceptors, new Tracing(beans),
+                MICROMETER ? MicrometerMetrics.create(beans, sql, transactions) : Metrics.NONE);
+    }
+
     private void addListeners(String beanName, Class<?> type) {
         MethodIntrospector.MetadataLookup<OutboxListener> lookup = method -> AnnotatedElementUtils.findMergedAnnotation(method, OutboxListener.class);
         for (Map.Entry<Method, OutboxListener> found : MethodIntrospector.selectMethods(type, lookup).entrySet()) {
-            inbox(found.getValue().consumer()).handlers().add(context.getBean(beanName), type, found.getKey(), found.getValue());
+            for (String key : Handlers.resolve(context.getBeanFactory(), found.getValue().consumer())) {
+                inbox(key).handlers().add(context.getBean(beanName), type, found.getKey(), found.getValue());
+            }
         }
     }
 
@@ -82,6 +100,12 @@ public class OutboxConsumers implements SmartInitializingSingleton, SmartLifecyc
 
     Iterable<Inbox> inboxes() {
         return inboxes.values();
+    }
+
+    /** Returns the parked events of the consumer with this key in {@code walpost.consumers}. */
+    public ParkedEvents parkedEvents(String consumer) {
+        Inbox inbox = inbox(consumer);
+        return new ParkedEvents(inbox.sql(), inbox.transactions());
     }
 
     /** Returns each consumer's state, by its key in {@code walpost.consumers}. */

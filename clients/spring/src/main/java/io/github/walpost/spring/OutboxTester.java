@@ -1,17 +1,12 @@
 package io.github.walpost.spring;
 
 import java.nio.charset.StandardCharsets;
-import java.sql.ResultSet;
-import java.sql.SQLException;
-import java.time.OffsetDateTime;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.UUID;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.springframework.beans.factory.ObjectProvider;
-import tools.jackson.core.type.TypeReference;
 import tools.jackson.databind.json.JsonMapper;
 
 /** Lets tests read the outbox and deliver events, with PostgreSQL but without Kafka or a relay. Add it with {@code @Import}. */
@@ -28,8 +23,7 @@ public class OutboxTester {
 
     /** Returns the outbox's events in the order of their insertion. Each payload is a {@code byte[]}. */
     public List<OutboxEvent> emitted() {
-        Outbox source = outbox.getObject();
-        return source.jdbc().query("select * from " + source.table() + " order by seq", (row, number) -> toEvent(row));
+        return outbox.getObject().table().selectAll();
     }
 
     /** Returns the decoded payloads of the outbox's events of one type. */
@@ -43,9 +37,10 @@ public class OutboxTester {
     }
 
     /**
-     * Delivers an event to a consumer, within the test's transaction if it has one. A listener's failure is thrown, and not parked.
+     * Delivers an event to a consumer, within the test's transaction if it has one. The parked events that it releases are applied too.
+     * A listener's failure is thrown, and not parked.
      *
-     * @return the outcome: {@code apply}, {@code duplicate}, {@code stale} or {@code gap}
+     * @return the event's outcome: {@code apply}, {@code duplicate}, {@code stale}, {@code gap}, or {@code ignored} if no listener has its type
      */
     public String deliver(String consumer, OutboxEvent event) {
         Inbox inbox = consumers.getObject().inbox(consumer);
@@ -63,20 +58,11 @@ public class OutboxTester {
 
     /** Deletes the outbox's events. The table refuses {@code TRUNCATE}. */
     public void clearOutbox() {
-        Outbox source = outbox.getObject();
-        source.jdbc().update("delete from " + source.table());
+        outbox.getObject().table().deleteAll();
     }
 
     /** Deletes all that the consumers have recorded about their events. */
     public void resetConsumers() {
-        consumers.getObject().inboxes().forEach(inbox -> inbox.transaction().executeWithoutResult(status -> inbox.sql().resetConsumer()));
-    }
-
-    private static OutboxEvent toEvent(ResultSet row) throws SQLException {
-        String headers = Objects.requireNonNullElse(row.getString("headers"), "");
-        return new OutboxEvent(row.getObject("event_id", UUID.class), row.getString("aggregate_type"), row.getString("aggregate_id"),
-                row.getString("event_type"), row.getBytes("payload"), row.getObject("aggregate_version", Long.class), row.getInt("schema_version"),
-                row.getObject("occurred_at", OffsetDateTime.class).toInstant(), row.getString("tenant_id"),
-                headers.startsWith("{") ? JsonMapper.shared().readValue(headers, new TypeReference<Map<String, String>>() {}) : Map.of());
+        consumers.getObject().inboxes().forEach(inbox -> inbox.transactions().inPlain(inbox.sql()::resetConsumer));
     }
 }

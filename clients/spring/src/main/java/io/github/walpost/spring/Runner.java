@@ -5,14 +5,19 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.Consumer;
 import org.apache.kafka.clients.consumer.ConsumerConfig;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
@@ -40,7 +45,14 @@ final class Runner {
     private final ApplicationEventPublisher application;
     private final List<Reader> readers = new ArrayList<>();
     private final List<MessageListenerContainer> containers = new ArrayList<>();
-    private final ScheduledExecutorService timers;
+    private final Map<String, Object> config;
+    private final ScheduledExecutorService retryTimer;
+    private final ScheduledExecutorService sweepTimer;
+    private final Blockage retrying = new Blockage("retrying parked events");
+    private final Blockage faulted = new Blockage("the consumer");
+    private final AtomicBoolean opened = new AtomicBoolean();
+    /** Whether the failed events are still to be made due for this start. */
+    private volatile boolean failedAreWaiting;
     private final CountDownLatch stopping = new CountDownLatch(1);
     private final Semaphore stopped = new Semaphore(0);
     private int started;
@@ -51,18 +63,22 @@ final class Runner {
         this.name = inbox.sql().name();
         this.settings = inbox.sql().settings();
         this.application = application;
-        this.timers = Executors.newScheduledThreadPool(2, new CustomizableThreadFactory("walpost-" + name + "-timer-"));
-        Map<String, Object> config = new HashMap<>(kafkaProperties);
+        this.retryTimer = Executors.newSingleThreadScheduledExecutor(new CustomizableThreadFactory("walpost-" + name + "-retry-"));
+        this.sweepTimer = Executors.newSingleThreadScheduledExecutor(new CustomizableThreadFactory("walpost-" + name + "-sweep-"));
+        this.config = new HashMap<>(kafkaProperties);
         config.putAll(settings.kafka());
+        config.putIfAbsent(ConsumerConfig.MAX_POLL_RECORDS_CONFIG, Math.max(settings.batch(), ConsumerConfig.DEFAULT_MAX_POLL_RECORDS));
         config.put(ConsumerConfig.GROUP_ID_CONFIG, name);
         config.put(ConsumerConfig.ENABLE_AUTO_COMMIT_CONFIG, false);
         config.put(ConsumerConfig.AUTO_OFFSET_RESET_CONFIG, "earliest");
         config.put(ConsumerConfig.ALLOW_AUTO_CREATE_TOPICS_CONFIG, false);
         config.put(ConsumerConfig.KEY_DESERIALIZER_CLASS_CONFIG, ByteArrayDeserializer.class);
         config.put(ConsumerConfig.VALUE_DESERIALIZER_CLASS_CONFIG, ByteArrayDeserializer.class);
+        ConsumerFactory<byte[], byte[]> factory = new DefaultKafkaConsumerFactory<>(config);
+        inbox.metrics().instrument(factory);
         for (int i = 0; i < settings.concurrency(); i++) {
             readers.add(new Reader(this, inbox));
-            containers.add(createContainer(new DefaultKafkaConsumerFactory<>(config), readers.get(i), i));
+            containers.add(createContainer(factory, readers.get(i), i));
         }
     }
 
@@ -84,7 +100,7 @@ final class Runner {
         container.setCommonErrorHandler(new CommonErrorHandler() {
             @Override
             public void handleOtherException(Exception e, Consumer<?, ?> kafka, MessageListenerContainer source, boolean batch) {
-                reader.backOff("poll Kafka", e);
+                reader.onPollFailure(e);
             }
         });
         return container;
@@ -106,33 +122,62 @@ final class Runner {
             container.start();
             started++;
         }
-        schedule("retry parked events", RETRY_INTERVAL, () -> {
-            while (!isStopping() && inbox.retry()) {
-                LOG.debug("Consumer {} retried an aggregate's parked events", name);
-            }
-        });
+        schedule(retryTimer, RETRY_INTERVAL, this::retry);
         if (settings.sweepKeep() != null && !settings.sweepInterval().isZero()) {
-            schedule("sweep its tables", settings.sweepInterval(), inbox.sql()::sweep);
+            schedule(sweepTimer, settings.sweepInterval(), this::sweep);
         }
+        inbox.metrics().watch(this, config);
     }
 
     /** Repeats a task. The first run comes early, so that a service that restarts often sweeps too. */
-    private void schedule(String what, Duration interval, Runnable task) {
-        timers.scheduleWithFixedDelay(() -> {
-            try {
-                if (!isStopping()) {
-                    task.run();
+    private static void schedule(ScheduledExecutorService timer, Duration interval, Runnable task) {
+        timer.scheduleWithFixedDelay(task, Math.min(interval.toMillis(), RETRY_INTERVAL.toMillis()), interval.toMillis(), TimeUnit.MILLISECONDS);
+    }
+
+    /** Makes the failed events due at the first call, so that a deployed fix does not wait for their next attempt. */
+    void retryFailedEventsOnce() {
+        if (opened.compareAndSet(false, true)) {
+            failedAreWaiting = true;
+            retryTimer.execute(this::retry);
+        }
+    }
+
+    /** Applies the parked events that are due. */
+    private void retry() {
+        try {
+            UUID due = null;
+            for (boolean more = true; more && !isStopping(); ) {
+                retrying.begin();
+                if (failedAreWaiting) {
+                    inbox.transactions().inPlain(() -> inbox.sql().retryEvents(null));
+                    failedAreWaiting = false;
                 }
-            } catch (RuntimeException | Error e) { // the executor would silently cancel the task
-                LOG.warn("Consumer {} could not {}, and will try again: {}", name, what, e.toString());
+                ConsumerSql.Row row = inbox.retry(due);
+                retrying.end();
+                more = row.message() != null || due != null;
+                due = row.due();
             }
-        }, Math.min(interval.toMillis(), RETRY_INTERVAL.toMillis()), interval.toMillis(), TimeUnit.MILLISECONDS);
+        } catch (RuntimeException | Error e) { // the executor would silently cancel the task
+            retrying.fail(Fault.describe(e));
+            LOG.warn("Consumer {} could not retry parked events, and will try again: {}", name, e instanceof Fault ? e.getMessage() : Fault.describe(e));
+        }
+    }
+
+    private void sweep() {
+        try {
+            if (!isStopping()) {
+                inbox.sql().sweep();
+            }
+        } catch (RuntimeException | Error e) {
+            LOG.warn("Consumer {} could not sweep its tables, and will try again: {}", name, Fault.describe(e));
+        }
     }
 
     /** Stops the consumer at a fault. The event has its own thread, so that its listener may close the application. */
     void stopAt(Fault cause) {
         if (fault.compareAndSet(null, cause.getMessage())) {
             stopping.countDown();
+            faulted.begin();
             LOG.error("Consumer {} has stopped: {}", name, cause.getMessage());
             new Thread(() -> {
                 beginStop();
@@ -148,11 +193,14 @@ final class Runner {
     }
 
     void awaitStop() {
-        timers.shutdown();
+        inbox.metrics().unwatch();
+        retryTimer.shutdown();
+        sweepTimer.shutdown();
         long deadline = System.nanoTime() + STOP_TIMEOUT.toNanos();
         try {
             if (!stopped.tryAcquire(started, STOP_TIMEOUT.toNanos(), TimeUnit.NANOSECONDS)
-                    || !timers.awaitTermination(deadline - System.nanoTime(), TimeUnit.NANOSECONDS)) {
+                    || !retryTimer.awaitTermination(deadline - System.nanoTime(), TimeUnit.NANOSECONDS)
+                    || !sweepTimer.awaitTermination(deadline - System.nanoTime(), TimeUnit.NANOSECONDS)) {
                 LOG.warn("Consumer {} is still busy after {} seconds. Unfinished work is repeated after the next start", name, STOP_TIMEOUT.toSeconds());
             }
         } catch (InterruptedException e) {
@@ -177,7 +225,24 @@ final class Runner {
         if (isStopping()) {
             return new OutboxConsumers.Status(false, 0, fault.get());
         }
-        String problem = readers.stream().flatMap(reader -> reader.problem().stream()).findFirst().orElse(null);
-        return new OutboxConsumers.Status(true, readers.stream().mapToInt(Reader::partitions).sum(), problem);
+        String problems = blockages().flatMap(blockage -> blockage.problem().stream()).sorted().collect(Collectors.joining("; "));
+        int partitions = readers.stream().mapToInt(reader -> reader.positions().size()).sum();
+        return new OutboxConsumers.Status(true, partitions, problems.isEmpty() ? null : problems);
+    }
+
+    /** Returns the longest time for which any of the consumer's work has been running, failing or stopped by a fault. */
+    Duration blockedFor() {
+        return blockages().map(Blockage::duration).max(Duration::compareTo).orElseThrow();
+    }
+
+    private Stream<Blockage> blockages() {
+        return Stream.concat(readers.stream().flatMap(Reader::blockages), Stream.of(retrying, faulted));
+    }
+
+    /** Returns the offset from which each assigned partition's lag counts. */
+    Map<TopicPartition, Long> unread() {
+        Map<TopicPartition, Long> offsets = new HashMap<>();
+        readers.forEach(reader -> offsets.putAll(reader.unread()));
+        return offsets;
     }
 }

@@ -7,6 +7,7 @@ import org.jspecify.annotations.Nullable;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.util.Assert;
+import org.springframework.util.StringUtils;
 
 /**
  * The starter's settings.
@@ -32,6 +33,8 @@ public record WalpostProperties(@DefaultValue Writer outbox, @DefaultValue Map<S
      * @param topics Topics to read.
      * @param group Kafka group, and name in the consumer's tables. Defaults to the consumer's key.
      * @param concurrency Number of threads that read partitions.
+     * @param batch Largest number of records that share a transaction.
+     * @param schema Schema of the consumer's tables and functions. If unset, they must be on the search path.
      * @param fromBeginning Whether an aggregate's events wait for its version 1. If unset they wait, but a group that begins after a topic's start stops and asks.
      * @param anyId Whether to accept event ids that are not UUIDs.
      * @param sweepKeep How long to keep the ids of applied events. If unset, they are kept forever.
@@ -42,6 +45,7 @@ public record WalpostProperties(@DefaultValue Writer outbox, @DefaultValue Map<S
      * @param kafka Kafka client properties that override those of spring.kafka.
      */
     public record Consumer(@DefaultValue List<String> topics, @Nullable String group, @DefaultValue("1") int concurrency,
+            @DefaultValue("1") int batch, @Nullable String schema,
             @Nullable Boolean fromBeginning, boolean anyId, @Nullable Duration sweepKeep, @DefaultValue("1h") Duration sweepInterval,
             @DefaultValue List<Class<? extends Throwable>> outageExceptions,
             @Nullable String dataSource, @Nullable String transactionManager, @DefaultValue Map<String, String> kafka) {
@@ -49,6 +53,8 @@ public record WalpostProperties(@DefaultValue Writer outbox, @DefaultValue Map<S
         public Consumer {
             Assert.notEmpty(topics, "topics must name at least one topic");
             Assert.isTrue(concurrency > 0, "concurrency must be at least 1");
+            Assert.isTrue(batch > 0, "batch must be at least 1");
+            schema = StringUtils.hasLength(schema) ? schema : null;
             Assert.isTrue(sweepKeep == null || sweepKeep.compareTo(Duration.ofHours(1)) > 0, "sweep-keep must exceed one hour, as 30d does");
             Assert.isTrue(!sweepInterval.isNegative(), "sweep-interval must not be negative");
         }

@@ -107,9 +107,9 @@ class BookmarkIT {
             for (int run = 0; run < 2; run++) {
                 OutboxConsumers consumers = start(context);
                 await().atMost(PATIENCE).until(() -> !consumers.statuses().get("billing").running());
-                assertThat(consumers.statuses().get("billing").problem()).contains("offset 2", "walpost.consumers.billing.from-beginning");
+                assertThat(consumers.statuses().get("billing").problem()).contains("offset 1", "walpost.consumers.billing.from-beginning");
                 consumers.stop();
-                awaitEffects(context, 2, "new");
+                awaitEffects(context, 1);
                 assertThat(context.getBean(JdbcTemplate.class).queryForList("table parked_events")).isEmpty();
             }
         });

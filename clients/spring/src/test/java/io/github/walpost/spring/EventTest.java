@@ -43,7 +43,7 @@ class EventTest {
     @Test
     void theBundledSqlHasTheRequiredVersion() throws Exception {
         String script = new ClassPathResource("walpost/consumer.sql").getContentAsString(StandardCharsets.UTF_8);
-        assertThat(Pattern.compile("function walpost_version_(\\d+)").matcher(script).results().mapToInt(match -> Integer.parseInt(match.group(1))).max())
+        assertThat(Pattern.compile("function \\S*walpost_version_(\\d+)").matcher(script).results().mapToInt(match -> Integer.parseInt(match.group(1))).max())
                 .hasValue(ConsumerSql.VERSION);
     }
 }

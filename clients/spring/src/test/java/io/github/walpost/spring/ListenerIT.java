@@ -11,25 +11,32 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.jackson.autoconfigure.JacksonAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.core.io.ClassPathResource;
 import org.springframework.dao.DataAccessException;
+import org.springframework.dao.DuplicateKeyException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
 
 class ListenerIT {
     private static final String BILLING = "walpost.consumers.billing.topics=orders";
@@ -75,14 +82,62 @@ class ListenerIT {
             assertThat(tester.deliver(placed("a").withVersion(2))).isEqualTo("gap");
             assertThat(tester.deliver(first)).isEqualTo("apply");
             assertThat(tester.deliver(first)).isEqualTo("duplicate");
-            tester.deliver(OutboxEvent.of("order", "b", "Unknown", new byte[] {0}));
+            assertThat(tester.deliver(OutboxEvent.of("order", "b", "Unknown", new byte[] {0}))).isEqualTo("ignored");
             tester.deliver(OutboxEvent.of("order", "b", "OrderPlaced", List.of(Map.of("totalAmount", 5))).withSchemaVersion(2));
             assertThatIllegalStateException().isThrownBy(() -> tester.deliver(placed("c").withSchemaVersion(3)));
             assertThatIllegalStateException().isThrownBy(() -> tester.deliver(OutboxEvent.of("order", "d", "", 1)));
-            assertThatExceptionOfType(DataAccessException.class).isThrownBy(() -> tester.deliver(OutboxEvent.of("order", "e", "Careless", 1)));
+            assertThatIllegalStateException().isThrownBy(() -> tester.deliver(OutboxEvent.of("order", "e", "Careless", 1)));
             assertThat(context.getBean(Billing.class).calls()).containsExactly("a 1 100", "a 2 100", new OrderPlaced(5));
             tester.resetConsumers();
             assertThat(tester.deliver(first)).isEqualTo("apply");
+        });
+    }
+
+    static class Routed {
+        final List<String> calls = new ArrayList<>();
+
+        @OutboxListener(value = "${types.created}", consumer = "${consumer}")
+        void createAny(OutboxMessage event) {
+            calls.add("any " + event.aggregateType());
+        }
+
+        @OutboxListener(value = "#{'${types.created},Deleted'.split(',')}", aggregateType = "${aggregate:order}")
+        void changeOrder(OutboxMessage event) {
+            calls.add("order " + event.type());
+        }
+    }
+
+    @Test
+    @ExtendWith(OutputCaptureExtension.class)
+    void choosesByAggregateTypeAndLogsAnIgnoredTypeOnce(CapturedOutput log) {
+        TestService.withJdbc().withPropertyValues(BILLING, "types.created=Created", "consumer=billing").withBean(Routed.class).run(context -> {
+            OutboxTester tester = context.getBean(OutboxTester.class);
+            List<String> outcomes = Stream.of("order Created", "user Created", "order Deleted", "user Deleted", "user Deleted")
+                    .map(kind -> tester.deliver(OutboxEvent.of(kind.split(" ")[0], 1, kind.split(" ")[1], 1))).toList();
+            assertThat(outcomes).containsExactly("apply", "apply", "apply", "ignored", "ignored");
+            assertThat(context.getBean(Routed.class).calls).containsExactly("order Created", "any user", "order Deleted");
+            assertThat(log.getAll()).containsOnlyOnce("Deleted");
+        });
+    }
+
+    static class Deferring {
+        @Autowired
+        private JdbcTemplate jdbc;
+
+        @OutboxListener("OrderPlaced")
+        void insertTwice() {
+            jdbc.update("insert into deferred values (1), (1)");
+        }
+    }
+
+    @Test
+    void aTestsTransactionChecksDeferredConstraints() {
+        TestService.withJdbc().withPropertyValues(BILLING).withBean(Deferring.class).run(context -> {
+            context.getBean(JdbcTemplate.class).execute("create table deferred (id integer unique deferrable initially deferred)");
+            context.getBean(TransactionTemplate.class).executeWithoutResult(status -> {
+                status.setRollbackOnly();
+                assertThatExceptionOfType(DuplicateKeyException.class).isThrownBy(() -> context.getBean(OutboxTester.class).deliver(placed("1")));
+            });
         });
     }
 
@@ -116,6 +171,12 @@ class ListenerIT {
         void handle() {}
     }
 
+    static class Isolated {
+        @Transactional(isolation = Isolation.SERIALIZABLE)
+        @OutboxListener("A")
+        void handle() {}
+    }
+
     static class Twice extends Plain {
         @OutboxListener("A")
         void handleAgain() {}
@@ -144,7 +205,7 @@ class ListenerIT {
     }
 
     @ParameterizedTest
-    @ValueSource(classes = {Asynchronous.class, Future.class, OwnTransaction.class, OtherManager.class, Twice.class, TwoPayloads.class})
+    @ValueSource(classes = {Asynchronous.class, Future.class, OwnTransaction.class, OtherManager.class, Isolated.class, Twice.class, TwoPayloads.class})
     void refusesAListener(Class<?> listener) {
         withTwoDatabases(TestService.createSchema()).withPropertyValues(BILLING).withBean(listener)
                 .run(context -> assertThat(context).getFailure().hasMessageContaining(listener.getName()));
@@ -157,9 +218,10 @@ class ListenerIT {
         application = application.withPropertyValues(BILLING);
         application.run(context -> assertThat(context).getFailure().hasMessageContaining("walpost.consumers.billing"));
         application.withBean(UnknownConsumer.class).run(context -> assertThat(context).getFailure().hasMessageContaining("shipping"));
+        application.withBean(Routed.class).run(context -> assertThat(context).getFailure().hasMessageContaining("${"));
         application = application.withBean(Plain.class);
         application.run(context -> assertThat(context).hasNotFailed());
-        for (String mistake : List.of("from-begining=false", "sweep-keep=30", "concurrency=0")) {
+        for (String mistake : List.of("from-begining=false", "sweep-keep=30", "concurrency=0", "batch=0")) {
             application.withPropertyValues("walpost.consumers.billing." + mistake).run(context -> assertThat(context).hasFailed());
         }
         application.withPropertyValues("walpost.consumers.billing.data-source=second", "walpost.consumers.billing.transaction-manager=firstManager")

@@ -3,12 +3,15 @@ package io.github.walpost.spring;
 import static io.github.walpost.spring.TestService.inTransaction;
 import static io.github.walpost.spring.TestService.placed;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatException;
 
+import java.util.UUID;
 import org.flywaydb.core.Flyway;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.context.ApplicationContext;
 import org.springframework.jdbc.core.JdbcTemplate;
 
 class MigrationIT {
@@ -43,5 +46,63 @@ class MigrationIT {
             assertThat(jdbc.queryForList(TABLES, String.class)).hasSize(2);
             assertThat(context.getBean(OutboxTester.class).emitted()).hasSize(1);
         });
+    }
+
+    static class Listener {
+        @OutboxListener("OrderPlaced")
+        void handle() {}
+    }
+
+    private static String newName() {
+        return "Inbox " + UUID.randomUUID();
+    }
+
+    private static ApplicationContextRunner withConsumer() {
+        return TestService.withJdbc().withBean(Listener.class).withPropertyValues("walpost.consumers.billing.topics=orders");
+    }
+
+    private static void assertDeliversInto(ApplicationContext context, String schema) {
+        OutboxEvent event = placed("1");
+        assertThat(context.getBean(OutboxTester.class).deliver(event)).isEqualTo("apply");
+        assertThat(TestService.select(context, "select event_id from " + Database.quote(schema) + ".processed_events")).contains(event.id().toString());
+    }
+
+    @Test
+    void flywayInstallsIntoTheConsumersSchemaBesideTheServicesOwnTable() {
+        String schema = newName();
+        ApplicationContextRunner application = withConsumer().withPropertyValues("spring.flyway.baseline-on-migrate=true");
+        application.withPropertyValues("spring.flyway.enabled=false")
+                .run(context -> context.getBean(JdbcTemplate.class).execute("create table processed_events (message_id text)"));
+        application.withPropertyValues("walpost.consumers.billing.schema=" + schema).run(context -> {
+            assertDeliversInto(context, schema);
+            assertThat(TestService.select(context, TABLES)).containsExactly("outbox_events");
+            assertThat(context.getBean(Flyway.class).migrate().migrationsExecuted).isZero();
+        });
+    }
+
+    @Test
+    void theErrorsNameFlywaysDefaultSchemaAndTheirAdviceWorks() {
+        String schema = "a_" + UUID.randomUUID().toString().replace("-", "");
+        ApplicationContextRunner application = withConsumer().withPropertyValues("spring.flyway.default-schema=" + schema);
+        application.run(context -> {
+            assertThatException().isThrownBy(() -> context.getBean(OutboxConsumers.class).start())
+                    .withMessageContainingAll(schema, "walpost.consumers.billing.schema");
+            assertThatException().isThrownBy(() -> inTransaction(context, () -> context.getBean(Outbox.class).emit(placed("1"))))
+                    .withMessageContainingAll(schema, "walpost.outbox.table");
+        });
+        application.withPropertyValues("walpost.consumers.billing.schema=" + schema, "walpost.outbox.table=" + schema + ".outbox_events").run(context -> {
+            inTransaction(context, () -> context.getBean(Outbox.class).emit(placed("1")));
+            assertDeliversInto(context, schema);
+        });
+    }
+
+    @Test
+    void liquibaseInstallsIntoTheSchemaOfItsProperty() {
+        String schema = newName();
+        ApplicationContextRunner application = withConsumer().withPropertyValues(
+                "spring.flyway.enabled=false", "spring.liquibase.enabled=true", "spring.liquibase.change-log=classpath:db/changelog.yaml");
+        application.run(context -> assertDeliversInto(context, TestService.select(context, "select current_schema").get(0)));
+        application.withPropertyValues("walpost.consumers.billing.schema=" + schema, "spring.liquibase.parameters.walpost.schema=" + schema)
+                .run(context -> assertDeliversInto(context, schema));
     }
 }

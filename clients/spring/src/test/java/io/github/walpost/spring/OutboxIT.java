@@ -4,6 +4,7 @@ import static io.github.walpost.spring.TestService.inTransaction;
 import static io.github.walpost.spring.TestService.placed;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
+import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
 import io.opentelemetry.api.trace.Span;
 import io.opentelemetry.api.trace.SpanContext;
@@ -12,11 +13,14 @@ import io.opentelemetry.api.trace.TraceState;
 import io.opentelemetry.context.Context;
 import jakarta.persistence.EntityManager;
 import java.time.Instant;
+import java.util.List;
 import java.util.Map;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.context.event.SimpleApplicationEventMulticaster;
+import org.springframework.core.task.SimpleAsyncTaskExecutor;
 import org.springframework.dao.DataIntegrityViolationException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.support.JdbcTransactionManager;
@@ -112,6 +116,57 @@ class OutboxIT {
             assertThat(tester.emitted().get(1).payload()).isEqualTo(binary);
             tester.clearOutbox();
             assertThat(tester.emitted()).isEmpty();
+        });
+    }
+
+    @Test
+    void writesDebeziumsTable() {
+        TestService.withJdbc().withPropertyValues("walpost.outbox.table=outboxevent").run(context -> {
+            context.getBean(JdbcTemplate.class).execute("create table outboxevent (id uuid primary key, aggregatetype varchar(255) not null, "
+                    + "aggregateid varchar(255) not null, type varchar(255) not null, payload jsonb)");
+            Outbox outbox = context.getBean(Outbox.class);
+            List<OutboxEvent> events = List.of(placed("b"), placed("a"), placed("c"));
+            SpanContext span = SpanContext.create("1".repeat(32), "2".repeat(16), TraceFlags.getSampled(), TraceState.getDefault());
+            inTransaction(context, Span.wrap(span).storeInContext(Context.root()).wrap(() -> events.forEach(outbox::emit)));
+            OutboxEvent event = placed("d");
+            for (OutboxEvent lossy : List.of(event.withVersion(1), event.withSchemaVersion(2), event.withTenantId("eu"), event.withHeaders(Map.of("a", "b")))) {
+                assertThatIllegalArgumentException().isThrownBy(() -> inTransaction(context, () -> outbox.emit(lossy)));
+            }
+            assertThat(TestService.select(context, "select concat_ws(' ', id, aggregatetype, type, payload) from outboxevent where aggregateid = 'b'"))
+                    .containsExactly(events.get(0).id() + " order OrderPlaced {\"totalAmount\": 100}");
+            assertThat(context.getBean(OutboxTester.class).emitted()).extracting(OutboxEvent::aggregateId).containsExactly("b", "a", "c");
+        });
+    }
+
+    @Test
+    void writesAPublishedEventOnceAndInThePublishersTransaction() {
+        SimpleApplicationEventMulticaster asynchronous = new SimpleApplicationEventMulticaster();
+        asynchronous.setTaskExecutor(new SimpleAsyncTaskExecutor());
+        TestService.withJdbc().withBean("applicationEventMulticaster", SimpleApplicationEventMulticaster.class, () -> asynchronous).run(context -> {
+            Outbox outbox = context.getBean(Outbox.class);
+            assertThatExceptionOfType(IllegalTransactionStateException.class).isThrownBy(() -> context.publishEvent(placed("refused")));
+            TransactionTemplate transaction = context.getBean(TransactionTemplate.class);
+            OutboxEvent retried = placed("retried");
+            transaction.executeWithoutResult(status -> {
+                context.publishEvent(retried);
+                context.publishEvent(placed("rolled back"));
+                status.setRollbackOnly();
+            });
+            transaction.executeWithoutResult(status -> {
+                context.publishEvent(retried);
+                outbox.emit(retried);
+                OutboxEvent restored = placed("restored");
+                Object savepoint = status.createSavepoint();
+                outbox.emitAll(List.of(restored, placed("undone")));
+                status.rollbackToSavepoint(savepoint);
+                context.publishEvent(restored);
+            });
+            assertThat(context.getBean(OutboxTester.class).emitted()).extracting(OutboxEvent::aggregateId).containsExactly("retried", "restored");
+            assertThatExceptionOfType(DataIntegrityViolationException.class).isThrownBy(() -> inTransaction(context, () -> {
+                OutboxEvent event = placed("two objects");
+                outbox.emitAll(List.of(event));
+                outbox.emit(event.withTenantId("eu"));
+            }));
         });
     }
 }

@@ -1,16 +1,24 @@
 package io.github.walpost.spring;
 
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
 import jakarta.persistence.Entity;
 import jakarta.persistence.Id;
 import jakarta.persistence.Table;
+import java.time.Duration;
+import java.util.List;
 import java.util.Objects;
 import java.util.UUID;
 import org.springframework.boot.SpringBootConfiguration;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.context.ApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.core.env.Environment;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** The application under test. TestSpringStarter in test/contract supplies its servers. */
@@ -20,6 +28,7 @@ class TestService {
     static final String NO_JPA = "spring.autoconfigure.exclude=org.springframework.boot.hibernate.autoconfigure.HibernateJpaAutoConfiguration,"
             + "org.springframework.boot.data.jpa.autoconfigure.DataJpaRepositoriesAutoConfiguration";
     static final String FLYWAY = "spring.flyway.locations=classpath:walpost/flyway/outbox,classpath:walpost/flyway/consumer";
+    static final Duration PATIENCE = Duration.ofMinutes(2);
 
     record OrderPlaced(long totalAmount) {}
 
@@ -28,6 +37,12 @@ class TestService {
     static class Invoice {
         @Id
         String id;
+    }
+
+    /** Limits JPA to the entities that a test names, because those of other tests need their own set-up. */
+    @Bean
+    static PersistenceManagedTypes entities(Environment environment) {
+        return PersistenceManagedTypes.of(environment.getProperty("test.entity", Invoice.class.getName()));
     }
 
     static String variable(String name) {
@@ -54,6 +69,20 @@ class TestService {
 
     static ApplicationContextRunner withJdbc() {
         return withJpa().withPropertyValues(NO_JPA);
+    }
+
+    static ApplicationContextRunner with(boolean jpa) {
+        return jpa ? withJpa() : withJdbc();
+    }
+
+    /** Returns a query's first column as text. */
+    static List<String> select(ApplicationContext context, String query) {
+        return context.getBean(JdbcTemplate.class).queryForList(query, String.class);
+    }
+
+    /** Waits until a query returns exactly these values, in any order. */
+    static void awaitRows(ApplicationContext context, String query, String... values) {
+        await().atMost(PATIENCE).untilAsserted(() -> assertThat(select(context, query)).containsExactlyInAnyOrder(values));
     }
 
     static void inTransaction(ApplicationContext context, Runnable work) {

@@ -1,0 +1,145 @@
+package io.github.walpost.spring;
+
+import static io.github.walpost.spring.TestService.inTransaction;
+import static io.github.walpost.spring.TestService.placed;
+import static io.github.walpost.spring.TestService.select;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import jakarta.persistence.Entity;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.Id;
+import jakarta.persistence.PostLoad;
+import jakarta.persistence.PostPersist;
+import jakarta.persistence.PostRemove;
+import jakarta.persistence.PostUpdate;
+import jakarta.persistence.PrePersist;
+import jakarta.persistence.PreRemove;
+import jakarta.persistence.PreUpdate;
+import jakarta.persistence.Table;
+import java.util.List;
+import java.util.stream.IntStream;
+import org.hibernate.SessionFactory;
+import org.junit.jupiter.api.Test;
+import org.springframework.data.domain.AbstractAggregateRoot;
+import org.springframework.data.jpa.repository.JpaRepository;
+import org.springframework.data.jpa.repository.config.EnableJpaRepositories;
+import org.springframework.jdbc.core.JdbcTemplate;
+
+/** Checks the ways in which a JPA service emits: from callbacks, from aggregates, and in an import. */
+class EntityIT {
+    @Entity
+    @Table(name = "account")
+    static class Account {
+        static Outbox outbox;
+        static JdbcTemplate jdbc;
+
+        @Id
+        String id = "ann";
+        long balance;
+
+        /** Emits an event, and then one with the balance that the table had at that time. */
+        private void emit(String callback) {
+            outbox.emit("account", id, callback, 0);
+            outbox.emit("stored", id, callback + " " + jdbc.queryForList("select balance from account", Long.class), 0);
+        }
+
+        @PrePersist
+        void prePersist() {
+            emit("PrePersist");
+        }
+
+        @PostPersist
+        void postPersist() {
+            emit("PostPersist");
+        }
+
+        @PostLoad
+        void postLoad() {
+            emit("PostLoad");
+        }
+
+        @PreUpdate
+        void preUpdate() {
+            emit("PreUpdate");
+        }
+
+        @PostUpdate
+        void postUpdate() {
+            emit("PostUpdate");
+        }
+
+        @PreRemove
+        void preRemove() {
+            emit("PreRemove");
+        }
+
+        @PostRemove
+        void postRemove() {
+            emit("PostRemove");
+        }
+    }
+
+    @Test
+    void everyCallbackEmitsOnceAndThoseAfterAWriteFollowItDespiteBatching() {
+        TestService.withJpa().withPropertyValues("test.entity=" + Account.class.getName(), "spring.jpa.properties.hibernate.jdbc.batch_size=50").run(context -> {
+            Account.outbox = context.getBean(Outbox.class);
+            Account.jdbc = context.getBean(JdbcTemplate.class);
+            EntityManager entities = context.getBean(EntityManager.class);
+            inTransaction(context, () -> entities.persist(new Account()));
+            inTransaction(context, () -> entities.find(Account.class, "ann").balance = 100);
+            inTransaction(context, () -> {
+                entities.remove(entities.find(Account.class, "ann"));
+                Account.outbox.emit("stored", "ann", "Closed", 0);
+            });
+            assertThat(select(context, "select event_type from outbox_events where aggregate_type = 'stored' order by seq")).containsExactly(
+                    "PrePersist []", "PostPersist [0]", "PostLoad [0]", "PreUpdate [0]", "PostUpdate [100]",
+                    "PostLoad [100]", "PreRemove [100]", "PostRemove []", "Closed");
+        });
+    }
+
+    @Entity
+    @Table(name = "purchase")
+    static class Purchase extends AbstractAggregateRoot<Purchase> {
+        @Id
+        String id;
+
+        Purchase place(String id) {
+            this.id = id;
+            return andEvent(placed(id));
+        }
+    }
+
+    interface Purchases extends JpaRepository<Purchase, String> {}
+
+    @EnableJpaRepositories(considerNestedRepositories = true)
+    static class Repositories {}
+
+    @Test
+    void anAggregatesRegisteredEventFollowsItsChangeInOneTransaction() {
+        TestService.withJpa().withPropertyValues("test.entity=" + Purchase.class.getName()).withUserConfiguration(Repositories.class).run(context -> {
+            context.getBean(Purchases.class).save(new Purchase().place("1"));
+            assertThat(select(context, "select aggregate_id from outbox_events o join purchase p on p.xmin = o.xmin "
+                    + "where p.cmin::text::int < o.cmin::text::int")).containsExactly("1");
+        });
+    }
+
+    @Test
+    void anImportFlushesOnceAndKeepsItsOrder() {
+        TestService.withJpa().withPropertyValues("spring.jpa.properties.hibernate.generate_statistics=true").run(context -> {
+            List<OutboxEvent> events = IntStream.range(0, 300).mapToObj(n -> placed("order " + n)).toList();
+            inTransaction(context, () -> {
+                for (OutboxEvent event : events) {
+                    TestService.Invoice invoice = new TestService.Invoice();
+                    invoice.id = event.aggregateId();
+                    context.getBean(EntityManager.class).persist(invoice);
+                }
+                assertThat(context.getBean(Outbox.class).emitAll(events))
+                        .isEqualTo(events.stream().map(OutboxEvent::id).toList())
+                        .isEqualTo(context.getBean(OutboxTester.class).emitted().stream().map(OutboxEvent::id).toList());
+                assertThat(context.getBean(EntityManagerFactory.class).unwrap(SessionFactory.class).getStatistics().getFlushCount()).isOne();
+            });
+            assertThat(select(context, "select (select max(cmin::text::int) from invoice) < min(cmin::text::int) from outbox_events")).containsExactly("t");
+        });
+    }
+}
