@@ -27,9 +27,16 @@ public final class Bank {
         application.setDefaultProperties(toProperties(URI.create(System.getenv("DATABASE_URL"))));
         switch (args.length == 0 ? "" : args[0]) {
             case "write" -> write(application, Integer.parseInt(args[1]), Integer.parseInt(args[2]));
-            case "consume" -> application.run();
+            case "consume" -> consume(application);
             default -> throw new IllegalArgumentException("usage: write N START | consume");
         }
+    }
+
+    private static void consume(SpringApplication application) {
+        if (!System.getenv().getOrDefault("METRICS_PORT", "").isEmpty()) {
+            application.setAdditionalProfiles("metrics");
+        }
+        application.run();
     }
 
     private static void write(SpringApplication application, int count, int start) {

@@ -78,7 +78,7 @@ public class JpaExample {
         }
     }
 
-    /** Exits when a fault stops the consumer, because this process has no health endpoint. */
+    /** Exits when a fault stops the consumer, because nothing watches this process's health. */
     @EventListener(OutboxConsumerStoppedEvent.class)
     void exit() {
         System.exit(1);
