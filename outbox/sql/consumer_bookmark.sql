@@ -140,17 +140,15 @@ create or replace function {schema}walpost_move_bookmark(
   consumer text, topic text, partition integer, "position" bigint, first_offset bigint, last_offset bigint
 ) returns void language plpgsql as $$
 #variable_conflict use_variable
-declare
-  s {schema}consumer_starts;
 begin
   update {schema}consumer_starts t
      set next_offset = case when first_offset < "position" then last_offset + 1 else greatest(t.next_offset, last_offset + 1) end, updated_at = now()
-   where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) and t.next_offset >= "position"
-  returning * into s;
+   where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) and t.next_offset >= "position";
   if not found then
     perform {schema}check_bookmark(consumer, topic, partition, "position");
   elsif first_offset < "position" then
-    perform {schema}walpost_check_restart(s, first_offset, "position");
+    perform {schema}walpost_check_restart(t, first_offset, "position") from {schema}consumer_starts t
+     where (t.consumer, t.topic, t.partition) = (consumer, topic, partition);
   end if;
 end $$;
 

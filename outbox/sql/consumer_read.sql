@@ -93,11 +93,16 @@ end $$;
 create or replace function {schema}walpost_header(header_names text[], header_values bytea[], aliases text[])
 returns bytea language plpgsql strict as $$
 declare
-  name text;
-  i    integer;
+  first bytea := header_values[array_position(header_names, aliases[1])];
+  name  text;
+  i     integer;
 begin
+  if substr(first, 1, 1) <> all ('{"{","\"",""}') then -- the relay's own headers need no search, and are not JSON
+    return first;
+  elsif not header_names && aliases then
+    return null;
+  end if;
   foreach name in array aliases loop
-    continue when name <> all (header_names);
     foreach i in array array_positions(header_names, name) loop
       if header_values[i] is not null then
         return nullif({schema}walpost_unwrap(header_values[i]), '');

@@ -42,11 +42,13 @@ begin
   return null;
 end $$;
 
--- walpost_decide_parked decides on a parked event that lacks no earlier version: apply, duplicate, stale, or gap if it must go on waiting.
+-- walpost_decide_parked decides on an aggregate's next parked event: apply, duplicate, stale, or gap if it must go on waiting.
 -- It records the id of an event that is to be applied.
 create or replace function {schema}walpost_decide_parked(e {schema}parked_events, reached bigint) returns text language plpgsql as $$
 begin
-  if reached >= e.aggregate_version then
+  if reached < e.aggregate_version - 1 then
+    return 'gap';
+  elsif reached >= e.aggregate_version then
     perform from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
     return case when found then 'duplicate' else 'stale' end;
   end if;
@@ -81,8 +83,8 @@ begin
       from_version := head.aggregate_version;
       reached := coalesce(reached, {schema}walpost_lock_position(e, null), {schema}walpost_lock_position(e, from_version - 1));
     end if;
-    exit when reached < head.aggregate_version - 1;
     if released = room or bytes >= 16 * 1024 * 1024 then
+      exit when reached < head.aggregate_version - 1;
       update {schema}parked_events set next_attempt_at = now() where consumer = e.consumer and event_id = head.event_id;
       head.value := null;
       return next {schema}walpost_result('due', head, null, null);

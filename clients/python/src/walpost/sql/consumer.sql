@@ -287,11 +287,16 @@ end $$;
 create or replace function {schema}walpost_header(header_names text[], header_values bytea[], aliases text[])
 returns bytea language plpgsql strict as $$
 declare
-  name text;
-  i    integer;
+  first bytea := header_values[array_position(header_names, aliases[1])];
+  name  text;
+  i     integer;
 begin
+  if substr(first, 1, 1) <> all ('{"{","\"",""}') then -- the relay's own headers need no search, and are not JSON
+    return first;
+  elsif not header_names && aliases then
+    return null;
+  end if;
   foreach name in array aliases loop
-    continue when name <> all (header_names);
     foreach i in array array_positions(header_names, name) loop
       if header_values[i] is not null then
         return nullif({schema}walpost_unwrap(header_values[i]), '');
@@ -792,11 +797,13 @@ begin
   end loop;
   return null;
 end $$;
--- walpost_decide_parked decides on a parked event that lacks no earlier version: apply, duplicate, stale, or gap if it must go on waiting.
+-- walpost_decide_parked decides on an aggregate's next parked event: apply, duplicate, stale, or gap if it must go on waiting.
 -- It records the id of an event that is to be applied.
 create or replace function {schema}walpost_decide_parked(e {schema}parked_events, reached bigint) returns text language plpgsql as $$
 begin
-  if reached >= e.aggregate_version then
+  if reached < e.aggregate_version - 1 then
+    return 'gap';
+  elsif reached >= e.aggregate_version then
     perform from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
     return case when found then 'duplicate' else 'stale' end;
   end if;
@@ -830,8 +837,8 @@ begin
       from_version := head.aggregate_version;
       reached := coalesce(reached, {schema}walpost_lock_position(e, null), {schema}walpost_lock_position(e, from_version - 1));
     end if;
-    exit when reached < head.aggregate_version - 1;
     if released = room or bytes >= 16 * 1024 * 1024 then
+      exit when reached < head.aggregate_version - 1;
       update {schema}parked_events set next_attempt_at = now() where consumer = e.consumer and event_id = head.event_id;
       head.value := null;
       return next {schema}walpost_result('due', head, null, null);
@@ -1083,17 +1090,15 @@ create or replace function {schema}walpost_move_bookmark(
   consumer text, topic text, partition integer, "position" bigint, first_offset bigint, last_offset bigint
 ) returns void language plpgsql as $$
 #variable_conflict use_variable
-declare
-  s {schema}consumer_starts;
 begin
   update {schema}consumer_starts t
      set next_offset = case when first_offset < "position" then last_offset + 1 else greatest(t.next_offset, last_offset + 1) end, updated_at = now()
-   where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) and t.next_offset >= "position"
-  returning * into s;
+   where (t.consumer, t.topic, t.partition) = (consumer, topic, partition) and t.next_offset >= "position";
   if not found then
     perform {schema}check_bookmark(consumer, topic, partition, "position");
   elsif first_offset < "position" then
-    perform {schema}walpost_check_restart(s, first_offset, "position");
+    perform {schema}walpost_check_restart(t, first_offset, "position") from {schema}consumer_starts t
+     where (t.consumer, t.topic, t.partition) = (consumer, topic, partition);
   end if;
 end $$;
 -- receive_next is receive_record for an open partition, and moves its bookmark past the record.
