@@ -42,6 +42,7 @@ var storedFormats = []storedFormat{
 	{commit: "e6d78eb4"},                // relay 3, library 11
 	{commit: "443e8586"},                // relay 3, library 12
 	{commit: "7e85a114"},                // relay 3, library 13
+	{commit: "49fb9bb5"},                // relay 4, library 14
 }
 
 // When the old relay is killed, the events up to these numbers are:
