@@ -81,13 +81,13 @@ func (a *arena) checkOperatorsOffset() {
 	a.requireLines(viewSQL, "kept 2", "lost 2", "next 1")
 }
 
-// checkLateGroup starts a new group after the topic's records have expired. It must stop at the first event
-// that would wait for version 1, and again after a restart, without parking or passing that event.
+// checkLateGroup starts a new group after the topic's records have expired. It must stop at its first versioned
+// event, and again after a restart, without parking or passing that event.
 func (a *arena) checkLateGroup() {
 	a.expireRecords()
 	a.exec(`delete from account_view`)
 	a.name += "_late"
-	a.repeat([]topic.Record{deposit("young", 1, oneDeposit), deposit("old", 5, oneDeposit), deposit("later", 1, oneDeposit)})
+	a.repeat([]topic.Record{deposit("plain", 0, oneDeposit), deposit("young", 1, oneDeposit), deposit("later", 0, oneDeposit)})
 	for range 2 {
 		consumer := a.consumeWith()
 		consumer.must(1)
@@ -95,7 +95,7 @@ func (a *arena) checkLateGroup() {
 			a.t.Error("the consumer does not name the setting")
 		}
 		a.evict()
-		a.requireLines(viewSQL, "young 1")
+		a.requireLines(viewSQL, "plain 1")
 		a.requireLines(`select aggregate_id from parked_events`)
 		if n := a.committed(); n > 1 {
 			a.t.Fatalf("the offsets of %d records are committed, want at most 1", n)

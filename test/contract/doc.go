@@ -40,5 +40,7 @@
 //
 // An example that uses the Python package or the Spring starter also keeps a bookmark. It applies the events again
 // whose effects a restore has lost, unless an operator has set the group's offset. If its group begins after the topic's
-// start, it exits with 1 at the first event that would wait for version 1.
+// start, it exits with 1 at its first versioned event. It parks an event after two or three failures of any kind,
+// and waits only if the database refuses that. BATCH (1 by default) is the size of its batches. If METRICS_PORT is set,
+// it serves its metrics there on 127.0.0.1, under /metrics or, with Spring, /actuator/prometheus.
 package contract

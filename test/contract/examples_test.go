@@ -1,5 +1,11 @@
 package contract
 
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
 // example is a command line that follows docs/contract.md. The oracle runs it as
 //
 //	RUN write N START
@@ -21,6 +27,31 @@ type example struct {
 	env     []string
 	// writeOnly is for an example that has no consumer of its own.
 	writeOnly bool
+	// checkout replaces this repository as the source of dir and {root}.
+	checkout string
+}
+
+// usesPackage reports whether the named example uses the Python package or the Spring starter.
+func usesPackage(name string) bool {
+	return strings.HasPrefix(name, "Python") || strings.HasPrefix(name, "Spring")
+}
+
+// batched returns the example with batches of up to 100 records.
+func (c command) batched() command {
+	c.env = append(slices.Clone(c.env), "BATCH=100")
+	return c
+}
+
+// forEachPackage checks each example of the packages in a subtest.
+func forEachPackage(t *testing.T, check func(*testing.T, command)) {
+	for _, e := range examples {
+		if usesPackage(e.name) {
+			t.Run(e.name, func(t *testing.T) {
+				t.Parallel()
+				check(t, e.prepare(t))
+			})
+		}
+	}
 }
 
 // examples are all that the oracle runs. An installation is renamed when it is
@@ -43,6 +74,7 @@ var examples = []example{
 	springExample("Spring JPA", "example.jpa.JpaExample"),
 	pythonExample("Python psycopg", "{root}/docs/examples/python/psycopg_example.py"),
 	pythonExample("Python SQLAlchemy", "{root}/docs/examples/python/sqlalchemy_example.py"),
+	pythonExample("Python FastAPI", "{root}/docs/examples/python/fastapi_example.py"),
 	pythonExample("Python Django", "{root}/docs/examples/python/django_example/manage.py"),
 	{
 		name:    "Node.js",

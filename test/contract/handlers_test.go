@@ -73,6 +73,18 @@ var carelessHandlers = map[string]handlerEdit{
         session.rollback()`},
 		failing: []string{"rollback"},
 	},
+	"Python FastAPI": {
+		file: "docs/examples/python/fastapi_example.py",
+		after: map[string]string{"session.add(row)": `
+    await session.flush()
+    try:
+        await (await session.connection()).exec_driver_sql("call audit()")
+    except Exception:
+        pass
+    if event.aggregate_id == "rollback":
+        await session.rollback()`},
+		failing: []string{"rollback"},
+	},
 	"Python Django": {
 		file: "docs/examples/python/django_example/bank/consumers.py",
 		after: map[string]string{"row.save()": `

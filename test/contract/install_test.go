@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,7 +41,8 @@ func (e example) prepare(t *testing.T) command {
 	}
 	cache, err := fetch.Open(proc.Self(), t.Logf)
 	must.OK(t, err)
-	source := filepath.Join(root, e.dir)
+	checkout := cmp.Or(e.checkout, root)
+	source := filepath.Join(checkout, e.dir)
 	key, err := e.key(source)
 	must.OK(t, err)
 	ctx := testkit.Context(t)
@@ -59,7 +61,7 @@ func (e example) prepare(t *testing.T) command {
 		t.Fatalf("install the example %s: %v\nIts programs are there (%s), so its packages have to be, too: see whether their registry can be reached.",
 			e.name, err, strings.Join(e.needs, ", "))
 	}
-	return command{name: e.name, run: inCheckout(t, inHome(e.run, home)), env: inCheckout(t, inHome(e.env, home))}
+	return command{name: e.name, run: inCheckout(t, checkout, inHome(e.run, home)), env: inCheckout(t, checkout, inHome(e.env, home))}
 }
 
 // runInstall runs one of the commands in the folder.
@@ -83,8 +85,8 @@ func inHome(texts []string, home string) []string {
 }
 
 // inCheckout replaces {root} with the checkout's absolute path.
-func inCheckout(t *testing.T, texts []string) []string {
-	checkout, err := filepath.Abs(root)
+func inCheckout(t *testing.T, checkout string, texts []string) []string {
+	checkout, err := filepath.Abs(checkout)
 	must.OK(t, err)
 	for i, text := range texts {
 		texts[i] = strings.ReplaceAll(text, "{root}", checkout)

@@ -140,8 +140,13 @@ func (a *arena) killed() error {
 
 var longOutage = flag.Duration("outage", 0, "how long what the effect needs stays away after the first attempts")
 
-// beginOutage lets every effect fail, with a deadlock and a lost connection in turns.
+// beginOutage lets every effect fail, with a deadlock and a lost connection in turns. A package parks any event
+// whose handler fails, so its database also refuses that until allowParking.
 func (a *arena) beginOutage() {
+	if usesPackage(a.example.name) {
+		a.exec(`create function refuse() returns trigger language plpgsql as 'begin raise disk_full; end'`)
+		a.exec(`create trigger refuse before insert on parked_events for each row execute function refuse()`)
+	}
 	a.exec(`create sequence attempts`)
 	a.exec(`create or replace function work() returns trigger language plpgsql as $$ begin
 		if nextval('attempts') % 2 = 0 then
@@ -149,6 +154,8 @@ func (a *arena) beginOutage() {
 		end if;
 		raise deadlock_detected; end $$`)
 }
+
+func (a *arena) allowParking() { a.exec(`drop function if exists refuse cascade`) }
 
 // outage starts a consumer during an outage. The consumer is not restarted, and must park nothing.
 func (a *arena) outage() error {
@@ -167,6 +174,7 @@ func (a *arena) outage() error {
 	if err := consumer.await("it goes on by itself", a.more(10)); err != nil {
 		return err
 	}
+	a.allowParking()
 	return consumer.stop()
 }
 

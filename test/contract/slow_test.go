@@ -12,6 +12,7 @@ import (
 var shortPollFiles = map[string]string{
 	"Python psycopg":    pythonSources + "/psycopg_example.py",
 	"Python SQLAlchemy": pythonSources + "/sqlalchemy_example.py",
+	"Python FastAPI":    pythonSources + "/fastapi_example.py",
 	"Python Django":     pythonSources + "/django_example/settings.py",
 }
 

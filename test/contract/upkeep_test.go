@@ -56,6 +56,7 @@ func (a *arena) checkOutage(consumer *process) {
 	}))
 	a.exec(atWork)
 	must.OK(a.t, consumer.await("the offset is committed", a.allCommitted))
+	a.allowParking()
 	a.requireLines(`select aggregate_id from parked_events`)
 	a.requireLines(viewSQL, "delayed 1")
 	a.exec(`delete from account_view`)
