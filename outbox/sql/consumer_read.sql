@@ -93,11 +93,16 @@ end $$;
 create or replace function {schema}walpost_header(header_names text[], header_values bytea[], aliases text[])
 returns bytea language plpgsql strict as $$
 declare
-  name text;
-  i    integer;
+  first bytea := header_values[array_position(header_names, aliases[1])];
+  name  text;
+  i     integer;
 begin
+  if substr(first, 1, 1) <> all ('{"{","\"",""}') then -- the relay's own headers need no search, and are not JSON
+    return first;
+  elsif not header_names && aliases then
+    return null;
+  end if;
   foreach name in array aliases loop
-    continue when name <> all (header_names);
     foreach i in array array_positions(header_names, name) loop
       if header_values[i] is not null then
         return nullif({schema}walpost_unwrap(header_values[i]), '');
@@ -192,6 +197,7 @@ begin
 end $$;
 
 -- walpost_read_record reads a record as outbox.Parse does in Go. The row lacks the headers, which walpost_park adds.
+-- The row of a tombstone without an id is null.
 create or replace function {schema}walpost_read_record(
   consumer text, topic text, partition integer, "offset" bigint, key bytea, value bytea,
   names text[], contents bytea[], record_time timestamptz, any_id boolean
@@ -204,6 +210,9 @@ declare
   layout  bytea := {schema}walpost_header(names, contents, '{schema_version,schemaVersion,schemaversion}');
   fault   text;
 begin
+  if id is null and key is not null and value is null and array_dims(names) is not distinct from array_dims(contents) then
+    return null;
+  end if;
   if kind is null then
     kind := convert_to(regexp_replace(topic, '^.*?outbox\.event\.(?=.)', ''), 'UTF8');
   end if;
