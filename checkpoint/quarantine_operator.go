@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -246,7 +247,7 @@ func nameLockHolder(ctx context.Context, db Beginner, slot string, timeout error
 	if who == "" {
 		return timeout
 	}
-	return &pg.Error{Text: "another session is modifying quarantined events: " + who, HintText: hint, SQLState: pg.SQLState(timeout), Err: timeout}
+	return &pg.Error{Text: "another session is modifying quarantined events: " + who, Fix: problem.Plain(hint), SQLState: pg.SQLState(timeout), Err: timeout}
 }
 
 // Outcome counts what has become of retried events.

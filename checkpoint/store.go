@@ -403,7 +403,7 @@ func checkServer(ctx context.Context, conn *pgx.Conn, want, text, hint string) e
 	if server, err := one[string](ctx, conn, bind("readServer", nil)); err != nil || server == want {
 		return err
 	}
-	return &pg.Error{Text: text, HintText: hint, Err: net.ErrClosed}
+	return &pg.Error{Text: text, Fix: problem.Plain(hint), Err: net.ErrClosed}
 }
 
 // standbyWaitLasts is how long a wait is reported after it was seen. It spans the pause between two attempts.

@@ -18,9 +18,9 @@ func CheckName(name string) error {
 		return nil
 	}
 	return &catalog.Error{
-		Kind:     catalog.ErrUnfit,
-		Text:     strconv.Quote(name) + " is not a valid slot name",
-		HintText: "use at most 63 lowercase letters, digits and underscores",
+		Kind: catalog.ErrUnfit,
+		Text: strconv.Quote(name) + " is not a valid slot name",
+		Fix:  problem.Plain("use at most 63 lowercase letters, digits and underscores"),
 	}
 }
 

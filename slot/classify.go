@@ -116,7 +116,7 @@ func unreadable(err error) bool {
 // IsPassing says whether an error of this package goes away by itself. What it
 // does not know does not pass.
 func IsPassing(err error) bool {
-	if e, ok := errors.AsType[*catalog.Error](err); ok {
+	if e, ok := catalog.Definite(err); ok {
 		return errors.Is(e.Kind, catalog.ErrInUse)
 	}
 	return errors.Is(err, errServerEnded) || errors.Is(err, ErrClosed) || pg.IsPassing(err)
@@ -133,7 +133,7 @@ func refusedInUse(info *Info, pe *pgconn.PgError) error {
 	if info != nil && info.Active {
 		return heldBy(info)
 	}
-	return &catalog.Error{Kind: catalog.ErrInUse, SQLState: pe.Code, Text: pe.Message, HintText: inUseHint, Err: pe}
+	return &catalog.Error{Kind: catalog.ErrInUse, SQLState: pe.Code, Text: pe.Message, Fix: problem.Plain(inUseHint), Err: pe}
 }
 
 const inUseHint = "another instance is active; this instance takes over when it stops"
@@ -153,8 +153,8 @@ func OnlyPrinted(info *Info) *catalog.Error {
 	}
 	return &catalog.Error{
 		Kind: ErrOnlyPrinted, SQLState: pgerrcode.ObjectInUse,
-		Text:     fmt.Sprintf("nothing is published to Kafka: a relay with --sink stdout is using slot %q and only prints the events (client on %s, PID %d in PostgreSQL)", info.Name, at, *info.ActivePID),
-		HintText: "stop that relay. Printed events are not confirmed, so the publishing relay then takes the slot and receives all of them",
+		Text: fmt.Sprintf("nothing is published to Kafka: a relay with --sink stdout is using slot %q and only prints the events (client on %s, PID %d in PostgreSQL)", info.Name, at, *info.ActivePID),
+		Fix:  problem.Plain("stop that relay. Printed events are not confirmed, so the publishing relay then takes the slot and receives all of them"),
 	}
 }
 
@@ -182,14 +182,14 @@ func heldBy(info *Info) *catalog.Error {
 	if info.ConfirmedFlushLSN == nil { // PostgreSQL sets it when the slot is made
 		e := &catalog.Error{
 			Kind: catalog.ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "nothing is published yet: slot " + strconv.Quote(info.Name) + " is being created" + holder(info),
-			HintText: "PostgreSQL waits for open transactions before it creates a slot; the relay continues when they finish",
+			Fix: problem.Plain("PostgreSQL waits for open transactions before it creates a slot; the relay continues when they finish"),
 		}
 		if p := cmp.Or(info.RestartPinner, info.Unaged); p != nil {
 			e.Fix = e.Remedy().Then("The oldest is %s; to end it: %s", p.name(), p.End())
 		}
 		return e
 	}
-	return &catalog.Error{Kind: catalog.ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + strconv.Quote(info.Name) + " is active" + holder(info), HintText: inUseHint}
+	return &catalog.Error{Kind: catalog.ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + strconv.Quote(info.Name) + " is active" + holder(info), Fix: problem.Plain(inUseHint)}
 }
 
 // holder names the session that has the slot.

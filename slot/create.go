@@ -63,15 +63,15 @@ func judgeServer(version int, name, level string, standby bool) error {
 	switch {
 	case version < oldestVersion:
 		return &catalog.Error{
-			Kind:     catalog.ErrServer,
-			Text:     "PostgreSQL " + name + " is too old",
-			HintText: "upgrade to 14 or later",
+			Kind: catalog.ErrServer,
+			Text: "PostgreSQL " + name + " is too old",
+			Fix:  problem.Plain("upgrade to 14 or later"),
 		}
 	case standby && version < 160000:
 		return &catalog.Error{
-			Kind:     catalog.ErrServer,
-			Text:     "the server is a standby, and PostgreSQL " + name + " does not support logical decoding on a standby",
-			HintText: "remove target_session_attrs from --dsn and connect to the primary; decoding on a standby needs PostgreSQL 16 or later",
+			Kind: catalog.ErrServer,
+			Text: "the server is a standby, and PostgreSQL " + name + " does not support logical decoding on a standby",
+			Fix:  problem.Plain("remove target_session_attrs from --dsn and connect to the primary; decoding on a standby needs PostgreSQL 16 or later"),
 		}
 	case level != "logical" && (level != "replica" || version < 190000): // from 19 on, a logical slot raises effective_wal_level
 		return &catalog.Error{
@@ -105,9 +105,9 @@ func CheckFree(ctx context.Context, conn *pgx.Conn, slots int) error {
 
 func noFreeSlot(used, limit int) *catalog.Error {
 	return &catalog.Error{
-		Kind:     catalog.ErrServer,
-		Text:     fmt.Sprintf("no replication slot is free: %d of %d are used (max_replication_slots)", used, limit),
-		HintText: moreSlotsHint,
+		Kind: catalog.ErrServer,
+		Text: fmt.Sprintf("no replication slot is free: %d of %d are used (max_replication_slots)", used, limit),
+		Fix:  problem.Plain(moreSlotsHint),
 	}
 }
 
@@ -204,7 +204,7 @@ func (p *Pinner) waitError(where string) *pg.Error {
 	}
 	return &pg.Error{
 		Err: ErrOpenTransaction, Text: ErrOpenTransaction.Error() + ": " + p.name() + where,
-		HintText: "walpost continues when the transaction finishes; to end it" + where + ": " + p.End(),
+		Fix: problem.Plain("walpost continues when the transaction finishes; to end it" + where + ": " + p.End()),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
@@ -23,5 +24,5 @@ const moreSlotsHint = "raise max_replication_slots and restart the server; to re
 
 // protocolError is for a message that no PostgreSQL sends.
 func protocolError(text string) *catalog.Error {
-	return &catalog.Error{Kind: ErrProtocol, Text: text, HintText: "check that no proxy alters the replication connection; if there is none, report a bug and include the PostgreSQL version"}
+	return &catalog.Error{Kind: ErrProtocol, Text: text, Fix: problem.Plain("check that no proxy alters the replication connection; if there is none, report a bug and include the PostgreSQL version")}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -38,8 +39,8 @@ func (s *Standstill) Hint() string {
 func Lagging(ctx context.Context, standby *pgx.Conn) *pg.Error {
 	s := Standstill{Paused: paused(ctx, standby)}
 	return &pg.Error{
-		Text:     fmt.Sprintf("the slot cannot be created until the standby at %s has caught up with its primary", standby.PgConn().Conn().RemoteAddr()),
-		HintText: s.Hint(),
+		Text: fmt.Sprintf("the slot cannot be created until the standby at %s has caught up with its primary", standby.PgConn().Conn().RemoteAddr()),
+		Fix:  problem.Plain(s.Hint()),
 	}
 }
 

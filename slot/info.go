@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
@@ -97,9 +98,9 @@ func (i *Info) IdleRisk() *catalog.Error {
 		return nil
 	}
 	return &catalog.Error{
-		Kind:     catalog.ErrServer,
-		Text:     "PostgreSQL invalidates the slot if no relay streams from it for " + i.IdleTimeout + " (idle_replication_slot_timeout)",
-		HintText: "set it to 0, or to longer than a relay could ever be stopped or stalled, and reload the server; use max_slot_wal_keep_size to protect the disk",
+		Kind: catalog.ErrServer,
+		Text: "PostgreSQL invalidates the slot if no relay streams from it for " + i.IdleTimeout + " (idle_replication_slot_timeout)",
+		Fix:  problem.Plain("set it to 0, or to longer than a relay could ever be stopped or stalled, and reload the server; use max_slot_wal_keep_size to protect the disk"),
 	}
 }
 

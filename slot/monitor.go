@@ -256,7 +256,7 @@ func (m *Monitor) look(ctx context.Context, conn *pgx.Conn) error {
 		return failed(err)
 	}
 	c, published, pubErr := m.checkCoverage(ctx, conn, info)
-	if _, definite := errors.AsType[*catalog.Error](pubErr); pubErr != nil && !definite {
+	if _, definite := catalog.Definite(pubErr); pubErr != nil && !definite {
 		return failed(pubErr)
 	}
 	if published != nil {

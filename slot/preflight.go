@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -41,7 +42,7 @@ func (s *Stream) preflight(ctx context.Context, conn *pgx.Conn) (*Info, error) {
 		refusal := heldBy(info)
 		if info.HolderApplication == s.opt.Application { // the server has not noticed that the connection broke
 			refusal.Kind = ErrOwnSender
-			refusal.HintText = "no action is needed: PostgreSQL ends this relay's previous session within wal_sender_timeout"
+			refusal.Fix = problem.Plain("no action is needed: PostgreSQL ends this relay's previous session within wal_sender_timeout")
 		}
 		held = refusal
 	}
@@ -82,7 +83,7 @@ func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *catalog.E
 	if who == "" {
 		return nil
 	}
-	return &catalog.Error{Kind: catalog.ErrInUse, Text: "the snapshot or backfill for slot " + strconv.Quote(name) + " cannot start, which also blocks new events: " + who, HintText: hint}
+	return &catalog.Error{Kind: catalog.ErrInUse, Text: "the snapshot or backfill for slot " + strconv.Quote(name) + " cannot start, which also blocks new events: " + who, Fix: problem.Plain(hint)}
 }
 
 // addSnapshotQuery sets held while another instance publishes rows of the tables, which come before the
@@ -92,7 +93,7 @@ func addSnapshotQuery(b *pg.Batch, opt StreamOptions, held *error) {
 	var application string
 	b.Add(snapshotSQL, []any{opt.Slot, opt.Application}, []any{&pid, &application}, func() error {
 		*held = &catalog.Error{
-			Kind: catalog.ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which is running a snapshot or backfill first", strconv.Quote(opt.Slot), pid, application), HintText: inUseHint,
+			Kind: catalog.ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which is running a snapshot or backfill first", strconv.Quote(opt.Slot), pid, application), Fix: problem.Plain(inUseHint),
 		}
 		return nil
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -145,7 +146,7 @@ func createTemporary(ctx context.Context, repl *pgconn.PgConn) (string, error) {
 	if pg.IsLocked(err) {
 		return "", &catalog.Error{
 			Kind: catalog.ErrServer, SQLState: pg.SQLState(err), Err: err, Text: "an open transaction keeps a temporary slot from being created",
-			HintText: "try again when it has ended; pg_stat_activity shows it with a backend_xid",
+			Fix: problem.Plain("try again when it has ended; pg_stat_activity shows it with a backend_xid"),
 		}
 	}
 	if err != nil {
@@ -166,7 +167,7 @@ func copySlot(ctx context.Context, repl *pgconn.PgConn, slot string, required bo
 			return slot, nil
 		}
 		return "", &catalog.Error{
-			Kind: catalog.ErrServer, SQLState: pg.SQLState(err), Err: err, HintText: moreSlotsHint,
+			Kind: catalog.ErrServer, SQLState: pg.SQLState(err), Err: err, Fix: problem.Plain(moreSlotsHint),
 			Text: "no replication slot is free for a temporary copy of slot " + strconv.Quote(slot),
 		}
 	case pgerrcode.UndefinedObject:
@@ -211,7 +212,7 @@ func previewFailed(opt *PreviewOptions, err error) error {
 	case pgerrcode.ObjectInUse:
 		return &catalog.Error{
 			Kind: catalog.ErrInUse, SQLState: state, Err: err, Text: "slot " + strconv.Quote(opt.Slot) + " is in use, and no replication slot is free for a temporary copy of it",
-			HintText: moreSlotsHint,
+			Fix: problem.Plain(moreSlotsHint),
 		}
 	case pgerrcode.UndefinedObject:
 		return publicationGone(opt.Publication, state, err)

@@ -3,6 +3,7 @@ package slot
 import (
 	"fmt"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -10,9 +11,9 @@ import (
 // server that is streamed from. It passes: the next session may reach one server.
 func anotherServer(format string, args ...any) error {
 	return &pg.Error{
-		Err:      pg.ErrAnotherServer,
-		Text:     "two connections reached different servers: " + fmt.Sprintf(format, args...),
-		HintText: "if the error persists, use the primary's own address in --dsn",
+		Err:  pg.ErrAnotherServer,
+		Text: "two connections reached different servers: " + fmt.Sprintf(format, args...),
+		Fix:  problem.Plain("if the error persists, use the primary's own address in --dsn"),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -95,9 +96,9 @@ func (s *Stream) endIfDead() {
 			return
 		}
 		s.EndFor(&pg.Error{
-			Err:      net.ErrClosed,
-			Text:     fmt.Sprintf("received nothing from PostgreSQL for %s, and %s: the connection is dead", silence.Round(time.Second), why),
-			HintText: "the relay reconnects automatically; if this recurs, check the proxies and firewalls between the relay and PostgreSQL",
+			Err:  net.ErrClosed,
+			Text: fmt.Sprintf("received nothing from PostgreSQL for %s, and %s: the connection is dead", silence.Round(time.Second), why),
+			Fix:  problem.Plain("the relay reconnects automatically; if this recurs, check the proxies and firewalls between the relay and PostgreSQL"),
 		})
 	}()
 }

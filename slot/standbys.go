@@ -15,12 +15,11 @@ import (
 
 // OnStandby is what a server has of the slot that the DSN names beside the one that is read.
 type OnStandby struct {
-	Address  string
-	Usable   bool   // after a failover to it the relay goes on
-	Behind   *int64 // bytes that its slot is behind; nil: there is none
-	Err      error  // it did not answer, and nothing is known
-	Text     string // what is wrong; empty: nothing
-	HintText string
+	Address string
+	Usable  bool          // after a failover to it the relay goes on
+	Behind  *int64        // bytes that its slot is behind; nil: there is none
+	Err     error         // it did not answer, and nothing is known
+	Fault   problem.Error // its Text is empty if nothing is wrong
 	// HoldsWAL says that it has a slot which does not move, and holds more and more WAL there.
 	HoldsWAL bool
 	// Wanted says that an operator has set the servers up so that a failover keeps the slot.
@@ -32,7 +31,7 @@ type OnStandby struct {
 // Wrong says that there is something to mend. A standby without the slot is right where no operator has
 // set up failover slots.
 func (s *OnStandby) Wrong() bool {
-	return s.Refuses || s.Err == nil && s.Text != "" && (s.HoldsWAL || s.Wanted)
+	return s.Refuses || s.Err == nil && s.Fault.Text != "" && (s.HoldsWAL || s.Wanted)
 }
 
 // LookAtStandbys looks at the slot on the standbys of the DSN. here is the slot that is read. Where that is one of a
@@ -43,7 +42,7 @@ func LookAtStandbys(ctx context.Context, cfg *pgx.ConnConfig, application string
 		for _, address := range pg.OtherHolders(ctx, cfg, here.Name, application) {
 			list = append(list, OnStandby{
 				Address: address, Usable: true, HoldsWAL: true,
-				Text: "has an unused slot of the same name, which retains WAL there", HintText: "if that slot is not needed, run " + drop,
+				Fault: problem.Error{Text: "has an unused slot of the same name, which retains WAL there", Fix: problem.Plain("if that slot is not needed, run " + drop)},
 			})
 		}
 		return list
@@ -55,8 +54,8 @@ func LookAtStandbys(ctx context.Context, cfg *pgx.ConnConfig, application string
 			s.Err = s.look(ctx, standby.Config, application, here, drop)
 		}
 		if strings.HasPrefix(pg.SQLState(s.Err), "28") { // invalid authorization
-			s.Refuses, s.Text = true, "it refuses the login, so walpost cannot determine whether it has become the primary and has unpublished events: "+pg.Describe(s.Err).Text
-			s.HintText = "allow the role to log in on that server (pg_hba.conf, password, certificate), or remove the server from --dsn if it can never become the primary"
+			s.Refuses, s.Fault.Text = true, "it refuses the login, so walpost cannot determine whether it has become the primary and has unpublished events: "+pg.Describe(s.Err).Text
+			s.Fault.Fix = problem.Plain("allow the role to log in on that server (pg_hba.conf, password, certificate), or remove the server from --dsn if it can never become the primary")
 		}
 		wanted = wanted || s.Wanted
 		list = append(list, s)
@@ -121,24 +120,24 @@ func (s *OnStandby) judge(there, primary *Info, copies bool, drop string) {
 		"With Patroni or CloudNativePG, follow its recipe in docs/high-availability.md instead"
 	switch {
 	case !there.Exists && there.ServerVersion < 170000:
-		s.Text, s.HintText = "the slot is missing", "configure Patroni to maintain the slot on standbys: see docs/high-availability.md#with-patroni"
+		s.Fault.Text, s.Fault.Fix = "the slot is missing", problem.Plain("configure Patroni to maintain the slot on standbys: see docs/high-availability.md#with-patroni")
 	case !there.Exists:
-		s.Text, s.HintText = "the slot is missing", settings
+		s.Fault.Text, s.Fault.Fix = "the slot is missing", problem.Plain(settings)
 	case failover && there.Synced != nil && !*there.Synced:
-		s.Text = "it has its own slot of the same name, possibly from when it was the primary, which retains WAL and blocks slot synchronization"
-		s.HintText, s.HoldsWAL = drop, true
+		s.Fault.Text = "it has its own slot of the same name, possibly from when it was the primary, which retains WAL and blocks slot synchronization"
+		s.Fault.Fix, s.HoldsWAL = problem.Plain(drop), true
 	case there.WALStatus == "lost" || there.InvalidationCause != "":
-		s.Text, s.HintText = "its copy of the slot is invalidated", settings
+		s.Fault.Text, s.Fault.Fix = "its copy of the slot is invalidated", problem.Plain(settings)
 		if there.ServerVersion < 170000 {
-			s.HintText = drop + "; Patroni recreates the slot if it manages it"
+			s.Fault.Fix = problem.Plain(drop + "; Patroni recreates the slot if it manages it")
 		}
 	case there.Temporary:
-		s.Text, s.HintText = "the slot is not synchronized yet", "synchronization normally completes while the relay runs; otherwise check that server's log"
+		s.Fault.Text, s.Fault.Fix = "the slot is not synchronized yet", problem.Plain("synchronization normally completes while the relay runs; otherwise check that server's log")
 	case s.Behind != nil && *s.Behind > farBehind:
 		s.Usable, s.HoldsWAL = true, true
-		s.Text, s.HintText = "its slot is lagging far behind and retains WAL there", "check that the server is replicating from the primary; if no tool such as Patroni advances the slot, run "+drop
+		s.Fault.Text, s.Fault.Fix = "its slot is lagging far behind and retains WAL there", problem.Plain("check that the server is replicating from the primary; if no tool such as Patroni advances the slot, run "+drop)
 		if there.Synced != nil && *there.Synced {
-			s.HintText = "check that server's log for why slot synchronization is lagging"
+			s.Fault.Fix = problem.Plain("check that server's log for why slot synchronization is lagging")
 		}
 	default:
 		s.Usable = true

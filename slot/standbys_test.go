@@ -36,7 +36,7 @@ func TestJudgeStandby(t *testing.T) {
 	} {
 		var s OnStandby
 		s.judge(test.there, test.primary, test.copies, "drop it")
-		if s.Wrong() != test.wrong || s.Usable != test.usable || (s.Text == "") != (s.HintText == "") {
+		if s.Wrong() != test.wrong || s.Usable != test.usable || (s.Fault.Text == "") != (s.Fault.Fix == nil) {
 			t.Errorf("%s: wrong %t, %+v", name, s.Wrong(), s)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/socket"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/streaming"
@@ -224,9 +225,9 @@ func (s *Stream) begin(ctx context.Context, side *pgx.Conn, info *Info) error {
 	}
 	if id.XLogPos < info.position() {
 		return &catalog.Error{
-			Kind:     ErrForeign,
-			Text:     fmt.Sprintf("the slot's position %s is not in the WAL of the connected server (system identifier %s, at %s)", info.position(), id.SystemID, id.XLogPos),
-			HintText: "check that all hosts in the DSN belong to one cluster and include its primary",
+			Kind: ErrForeign,
+			Text: fmt.Sprintf("the slot's position %s is not in the WAL of the connected server (system identifier %s, at %s)", info.position(), id.SystemID, id.XLogPos),
+			Fix:  problem.Plain("check that all hosts in the DSN belong to one cluster and include its primary"),
 		}
 	}
 	s.slotAt, s.start, s.confirmed = info.position(), info.position(), info.position()
@@ -301,7 +302,7 @@ func (s *Stream) recheckSlot(ctx context.Context, side *pgx.Conn) error {
 	if now != s.slotAt {
 		return &catalog.Error{
 			Kind: catalog.ErrInUse, Text: fmt.Sprintf("slot %q moved from %s to %s while the relay was acquiring it", s.opt.Slot, s.slotAt, now),
-			HintText: "no action is needed: another instance was using the slot, and the relay retries",
+			Fix: problem.Plain("no action is needed: another instance was using the slot, and the relay retries"),
 		}
 	}
 	return nil

@@ -238,5 +238,5 @@ func withHint(err error, hint string) error {
 	if err == nil {
 		return nil
 	}
-	return &problem.Error{Code: cli.Failure, Err: err, HintText: hint}
+	return &problem.Error{Code: cli.Failure, Err: err, Fix: problem.Plain(hint)}
 }

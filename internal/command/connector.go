@@ -37,7 +37,7 @@ func (a *App) Foreign(d config.Debezium) ([]config.Value, []config.Warning, erro
 	var warnings []config.Warning
 	for _, e := range report.Sorted() {
 		if e.Severity == connectorconfig.SeverityDiffers {
-			warnings = append(warnings, config.Warning{Text: e.Key + ": " + e.Does + "; " + e.Difference, Fix: e.Remedy()})
+			warnings = append(warnings, config.Warning{Text: e.Key + ": " + e.Does + "; " + e.Difference, Fix: e.Hint})
 		}
 	}
 	return overlayValues(spec), warnings, nil

@@ -26,9 +26,9 @@ func WithExitCode(err error) error {
 }
 
 func exitCodeOf(err error) int {
-	if e, ok := errors.AsType[*catalog.Error](err); ok {
-		switch {
-		case errors.Is(e.Kind, catalog.ErrInUse), e.SQLState == pgerrcode.LockNotAvailable, e.SQLState == pgerrcode.QueryCanceled:
+	if e, ok := catalog.Definite(err); ok {
+		switch state := catalog.SQLState(err); {
+		case errors.Is(e.Kind, catalog.ErrInUse), state == pgerrcode.LockNotAvailable, state == pgerrcode.QueryCanceled:
 			return cli.Failure // a later attempt may succeed
 		case e.Kind == catalog.ErrTable, e.Kind == catalog.ErrServer, e.Kind == catalog.ErrDenied:
 			return cli.Usage
@@ -69,7 +69,7 @@ func Coded(err error) *problem.Error {
 // supervisor should restart. Everything else is a configuration error.
 func StartExit(err error) error {
 	code := cli.Usage
-	e, typed := errors.AsType[*catalog.Error](err)
+	e, typed := catalog.Definite(err)
 	_, fromPostgres := errors.AsType[*pg.Error](err)
 	switch {
 	case typed && (e.Kind == catalog.ErrPublication || e.Kind == catalog.ErrUnfit):

@@ -28,7 +28,7 @@ func TestNameServer(t *testing.T) {
 		context.Canceled:               "read",
 		errors.New("bad flag"):         "read",
 	} {
-		var err error = &problem.Error{Code: cli.Decision, Text: "read", HintText: "hint", Err: cause}
+		var err error = &problem.Error{Code: cli.Decision, Text: "read", Fix: problem.Plain("hint"), Err: cause}
 		for range 2 { // sessions can be nested
 			err = a.NameServer(err, "db:5432", brokers)
 		}

@@ -136,6 +136,6 @@ const PublishPatience = 10 * time.Second
 func CompactionUnknown(topic string, why error) error {
 	return &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("cannot determine whether topic %s is compacted, in which case an old event would become the latest value of its key: %w", topic, why),
-		HintText: "grant DESCRIBE_CONFIGS on the topic to walpost's principal, or add --overwrite if it is not compacted",
+		Fix: problem.Plain("grant DESCRIBE_CONFIGS on the topic to walpost's principal, or add --overwrite if it is not compacted"),
 	}
 }

@@ -22,7 +22,7 @@ func (s *Session) refuseRunningPeer(ctx context.Context) error {
 	if next := g.Successor(); next != nil && g.Own.Used && readers.Connected(ctx, s.Conn, next) {
 		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("the relay of %s publishes the same events, so a relay of %s would duplicate them", next, &g.Own),
-			HintText: "stop that relay, and run this again",
+			Fix: problem.Plain("stop that relay, and run this again"),
 		}
 	}
 	return err

@@ -30,7 +30,7 @@ func TestForEachShareReturnsEveryErrorAndTheWorstCode(t *testing.T) {
 				return nil
 			}
 			fmt.Fprintf(&want, "error: share %d of %d: text\nhint: remedy\n", i+1, len(shares))
-			return &problem.Error{Code: c.codes[i], Text: "text", HintText: "remedy"}
+			return &problem.Error{Code: c.codes[i], Text: "text", Fix: problem.Plain("remedy")}
 		})
 		cli.PrintError(&got, err, nil)
 		if cli.ExitCode(err) != c.want || got.String() != want.String() || a.Share != "" {

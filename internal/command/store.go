@@ -46,13 +46,13 @@ func RequireStore(err error, hint *problem.Remedy) error {
 // RequireReadableStore is RequireStore for a command that only reads. The hint depends on whether the tables are
 // missing, outdated or not granted.
 func (s *Session) RequireReadableStore(err error) error {
-	if _, hasHint := errors.AsType[*catalog.Error](err); hasHint {
+	if _, hasHint := catalog.Definite(err); hasHint {
 		return err
 	}
 	switch state := pg.SQLState(err); {
 	case state == pgerrcode.InsufficientPrivilege:
 		role := pg.QuoteIdent(s.Conn.Config().User)
-		return &problem.Error{Code: cli.Usage, Err: err, HintText: "grant usage on schema walpost to " + role + "; grant select on all tables in schema walpost to " + role}
+		return &problem.Error{Code: cli.Usage, Err: err, Fix: problem.Plain("grant usage on schema walpost to " + role + "; grant select on all tables in schema walpost to " + role)}
 	case pg.IsMissingTable(err) || state == pgerrcode.UndefinedColumn || errors.Is(err, checkpoint.ErrNoStore):
 		return &problem.Error{Code: cli.Usage, Err: err, Fix: problem.Do("%q creates the tables, and upgrades old ones", walpost.Init)}
 	}

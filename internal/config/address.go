@@ -43,7 +43,7 @@ func (l *loader) checkBrokers() {
 		}
 		address, bad := parseBroker(b)
 		if bad != nil {
-			l.failAt(name, bad.Text, bad.HintText)
+			l.failAt(name, bad.Text, bad.Hint())
 			continue
 		}
 		brokers[i] = address
@@ -77,25 +77,25 @@ func (l *loader) applyProtocol(protocol string) {
 // parseBroker gives host:port. What may be a password is not quoted back.
 func parseBroker(text string) (string, *Error) {
 	if strings.ContainsAny(text, "@/ \t\r\n;\"'") {
-		return "", &Error{"a broker address must contain only a host and a port", brokerHint + "; set credentials in kafka.sasl"}
+		return "", newError("a broker address must contain only a host and a port", brokerHint+"; set credentials in kafka.sasl")
 	}
 	if addr, err := netip.ParseAddr(text); err == nil && addr.Is6() {
-		return "", &Error{quote(text) + " is an IPv6 address without brackets", "write [" + text + "]:" + defaultBrokerPort}
+		return "", newError(quote(text)+" is an IPv6 address without brackets", "write ["+text+"]:"+defaultBrokerPort)
 	}
 	host, port, err := net.SplitHostPort(text)
 	if err != nil {
 		host, port, err = net.SplitHostPort(text + ":" + defaultBrokerPort)
 	}
 	if err != nil || host == "" {
-		return "", &Error{quote(text) + " is not a broker address", brokerHint}
+		return "", newError(quote(text)+" is not a broker address", brokerHint)
 	}
 	if strings.Contains(host, ":") {
 		if _, err := netip.ParseAddr(host); err != nil {
-			return "", &Error{quote(text) + " is not a broker address", brokerHint}
+			return "", newError(quote(text)+" is not a broker address", brokerHint)
 		}
 	}
 	if !validPort(port, 1) {
-		return "", &Error{quote(text) + " has no port from 1 to 65535", brokerHint}
+		return "", newError(quote(text)+" has no port from 1 to 65535", brokerHint)
 	}
 	return net.JoinHostPort(host, port), nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -46,7 +47,7 @@ func optionalCondition(setting, text string) (*Condition, error) {
 	}
 	condition, bad := parseCondition(text)
 	if bad != nil {
-		return nil, &Error{Text: setting + ": " + bad.Text, HintText: bad.HintText}
+		return nil, &Error{Text: setting + ": " + bad.Text, Fix: problem.Plain(bad.Hint())}
 	}
 	return condition, nil
 }
@@ -71,7 +72,7 @@ func parseCondition(text string) (*Condition, *Error) {
 	for rest := strings.TrimSpace(text); rest != ""; {
 		m := conditionToken.FindStringSubmatch(rest)
 		if m == nil || m[0] == ")" && depth == 0 || m[0] == "(" && afterColumn {
-			return nil, &Error{"unexpected " + quote(rest), conditionHint}
+			return nil, newError("unexpected "+quote(rest), conditionHint)
 		}
 		token, column := m[0], strings.ReplaceAll(m[2], `""`, `"`)
 		switch word := strings.Map(lowerASCII, m[3]); {
@@ -95,7 +96,7 @@ func parseCondition(text string) (*Condition, *Error) {
 		rest = strings.TrimSpace(rest[len(m[0]):])
 	}
 	if depth > 0 || len(tokens) == 0 {
-		return nil, &Error{quote(text) + " is incomplete", conditionHint}
+		return nil, newError(quote(text)+" is incomplete", conditionHint)
 	}
 	return &Condition{SQL: "(" + strings.Join(tokens, " ") + ")", Unqualified: "(" + strings.Join(unqualified, " ") + ")", Columns: columns}, nil
 }
@@ -111,6 +112,6 @@ func lowerASCII(r rune) rune {
 // checkCondition reports a condition that cannot be parsed. where precedes the message.
 func (l *loader) checkCondition(option, where, text string) {
 	if _, bad := parseCondition(text); text != "" && bad != nil {
-		l.failAt(option, where+bad.Text, bad.HintText)
+		l.failAt(option, where+bad.Text, bad.Hint())
 	}
 }

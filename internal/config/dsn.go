@@ -87,7 +87,7 @@ func (l *loader) adoptDSN() bool {
 	envMode := l.env["PGSSLMODE"]
 	dsn, ignored, bad := translateDSN(strings.TrimSpace(l.cfg.Postgres.DSN), envMode)
 	if bad != nil {
-		l.failAt(dsnKey, bad.Text, bad.HintText)
+		l.failAt(dsnKey, bad.Text, bad.Hint())
 		return false
 	}
 	l.cfg.Postgres.DSN, l.cfg.shownDSN = dsn, maskDSN(dsn)

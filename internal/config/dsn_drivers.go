@@ -69,11 +69,11 @@ func translateDSN(text, envMode string) (dsn string, ignored []string, bad *Erro
 	c, ok := split(text)
 	switch {
 	case urlScheme.MatchString(text) && strings.ContainsAny(text, "\r\n"):
-		return "", nil, &Error{"the DSN has more than one line", "write the URL alone, on one line"}
+		return "", nil, newError("the DSN has more than one line", "write the URL alone, on one line")
 	case !ok && npgsql:
-		return "", nil, &Error{"the DSN looks like Npgsql's Host=…;Port=…, but a part of it is not key=value", "put a value that contains ; in double quotes"}
+		return "", nil, newError("the DSN looks like Npgsql's Host=…;Port=…, but a part of it is not key=value", "put a value that contains ; in double quotes")
 	case !ok && strings.HasPrefix(text, "jdbc:postgresql://"):
-		return "", nil, &Error{"the JDBC URL has an invalid % escape", "write % as %25"}
+		return "", nil, newError("the JDBC URL has an invalid % escape", "write % as %25")
 	case !ok:
 		return text, nil, nil
 	}
@@ -85,7 +85,7 @@ func translateDSN(text, envMode string) (dsn string, ignored []string, bad *Erro
 	}
 	if npgsql {
 		if host, _ := c.get("host"); host == "" {
-			return "", nil, &Error{"the DSN looks like Npgsql's Host=…;Port=…, but has no Host", "add Host=, or write a postgres:// URL"}
+			return "", nil, newError("the DSN looks like Npgsql's Host=…;Port=…, but has no Host", "add Host=, or write a postgres:// URL")
 		}
 		c.makeURL()
 	}
@@ -109,8 +109,8 @@ func (c *connString) translateNames() (ignored []string, bad *Error) {
 				shown = "the one after the password"
 			}
 			if protective.MatchString(folded) && !harmless.MatchString(folded) && !slices.Contains(notAsked, strings.ToLower(p.value)) {
-				return nil, &Error{"the DSN has a parameter that walpost can neither honor nor safely ignore: " + shown,
-					"remove it; TLS is set with sslmode, sslrootcert, sslcert and sslkey"}
+				return nil, newError("the DSN has a parameter that walpost can neither honor nor safely ignore: "+shown,
+					"remove it; TLS is set with sslmode, sslrootcert, sslcert and sslkey")
 			}
 			ignored = append(ignored, shown)
 			continue
@@ -125,7 +125,7 @@ func (c *connString) translateNames() (ignored []string, bad *Error) {
 			c.take(name)
 		}
 		if earlier, ok := c.get(name); ok && earlier != value && written[name] != p.key && (c.foreign || name != "dbname") {
-			return nil, &Error{written[name] + " and " + p.key + " name the same parameter of the DSN and have different values", "keep one of them"}
+			return nil, newError(written[name]+" and "+p.key+" name the same parameter of the DSN and have different values", "keep one of them")
 		}
 		written[name] = p.key
 		if name != p.key || value != p.value {

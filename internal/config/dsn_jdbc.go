@@ -27,7 +27,7 @@ func TranslateJDBC(properties []JDBCProperty, envMode string) (url.Values, error
 		bad = c.translateTLS(envMode)
 	}
 	if bad != nil {
-		return nil, &problem.Error{Text: bad.Text, HintText: bad.HintText}
+		return nil, &problem.Error{Text: bad.Text, Fix: problem.Plain(bad.Hint())}
 	}
 	params := url.Values{}
 	for _, p := range c.params {

@@ -61,7 +61,7 @@ func (c *connString) translateTLS(envMode string) *Error {
 		on, bad := parseBool(cmp.Or(ssl, "true"))
 		switch {
 		case bad != nil:
-			return &Error{"ssl in the DSN is neither true, false nor a value of sslmode", "replace it with sslmode=verify-full"}
+			return newError("ssl in the DSN is neither true, false nor a value of sslmode", "replace it with sslmode=verify-full")
 		case on && (trusting || written != ""):
 			atLeast("require")
 		case on:
@@ -75,7 +75,7 @@ func (c *connString) translateTLS(envMode string) *Error {
 	case strings.HasSuffix(factory, ".DefaultJavaSSLFactory") && mode == "require":
 		atLeast("verify-ca")
 	case factory != "" && !standardFactory.MatchString(factory):
-		return &Error{"sslfactory in the DSN names a Java class that walpost cannot run", "replace it with sslmode=verify-full and sslrootcert"}
+		return newError("sslfactory in the DSN names a Java class that walpost cannot run", "replace it with sslmode=verify-full and sslrootcert")
 	case trust == "false" && mode == "require":
 		atLeast("verify-full")
 	}

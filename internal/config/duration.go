@@ -39,7 +39,7 @@ func parseDuration(text string) (time.Duration, *Error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
-	bad := &Error{quote(text) + " is not a duration", durationHint}
+	bad := newError(quote(text)+" is not a duration", durationHint)
 	var sum time.Duration
 	for rest := intervalClock.ReplaceAllString(text, "${1}h${2}m${3}s"); ; {
 		m := durationPart.FindStringSubmatch(rest)
@@ -47,7 +47,7 @@ func parseDuration(text string) (time.Duration, *Error) {
 			return 0, bad
 		}
 		if m[2] == "M" {
-			return 0, &Error{quote(text) + " is ambiguous: M can mean minutes or months", "write m for minutes, or a number of days: 30d"}
+			return 0, newError(quote(text)+" is ambiguous: M can mean minutes or months", "write m for minutes, or a number of days: 30d")
 		}
 		name := strings.ToLower(m[2])
 		if len(name) > 2 {

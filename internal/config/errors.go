@@ -3,6 +3,8 @@ package config
 import (
 	"fmt"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // exitCode is the process's exit code for a configuration that does not do.
@@ -10,15 +12,17 @@ const exitCode = 2
 
 // Error is one fault of the configuration: what is wrong, and what to do.
 // Neither line holds a secret.
-type Error struct {
-	Text     string
-	HintText string
-}
+type Error problem.Error
+
+func newError(text, hint string) *Error { return &Error{Text: text, Fix: problem.Plain(hint)} }
 
 func (e *Error) Error() string { return e.Text }
 
+// Remedy returns what to do.
+func (e *Error) Remedy() *problem.Remedy { return e.Fix }
+
 // Hint is the line printed below the error.
-func (e *Error) Hint() string { return e.HintText }
+func (e *Error) Hint() string { return e.Fix.String() }
 
 // ExitCode is that of a usage or configuration error.
 func (e *Error) ExitCode() int { return exitCode }
@@ -35,7 +39,7 @@ func (es Errors) Capped() Errors {
 		return es
 	}
 	return append(es[:maxErrors:maxErrors], &Error{
-		Text: fmt.Sprintf("only the first %d errors are shown", maxErrors), HintText: "check that this is the right file, then fix these errors to see the others",
+		Text: fmt.Sprintf("only the first %d errors are shown", maxErrors), Fix: problem.Plain("check that this is the right file, then fix these errors to see the others"),
 	})
 }
 

@@ -125,7 +125,7 @@ func value(t *testing.T, cfg *Config, key string) string {
 func warnings(list []Warning) string {
 	var b strings.Builder
 	for _, w := range list {
-		b.WriteString(w.Text + "; " + w.HintText + "\n")
+		b.WriteString(w.Text + "; " + w.Hint() + "\n")
 	}
 	return b.String()
 }

@@ -39,8 +39,8 @@ func FuzzFile(f *testing.F) {
 			t.Fatalf("got error %v, want Errors", err)
 		}
 		for _, e := range errs {
-			if e.Text == "" || e.HintText == "" {
-				t.Errorf("a line is missing: %q, %q", e.Text, e.HintText)
+			if e.Text == "" || e.Hint() == "" {
+				t.Errorf("a line is missing: %q, %q", e.Text, e.Hint())
 			}
 		}
 	})

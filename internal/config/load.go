@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/smallfile"
 )
 
@@ -117,7 +118,7 @@ func newLoader(src Sources) *loader {
 
 // note warns that a source may not say what its author meant.
 func (l *loader) note(text, hint string) {
-	if w := (Warning{Text: text, HintText: hint}); len(l.notes) < maxErrors && !slices.Contains(l.notes, w) {
+	if w := (Warning{Text: text, Fix: problem.Plain(hint)}); len(l.notes) < maxErrors && !slices.Contains(l.notes, w) {
 		l.notes = append(l.notes, w)
 		l.warn(text, hint)
 	}
@@ -189,7 +190,7 @@ func (l *loader) fromForeign(o *Option, at any) bool {
 }
 
 func (l *loader) fail(what, hint string) {
-	l.errs = append(l.errs, &Error{Text: what, HintText: hint})
+	l.errs = append(l.errs, &Error{Text: what, Fix: problem.Plain(hint)})
 }
 
 func (l *loader) needs(n Need) bool { return l.src.Need&n != 0 && !l.needless }
@@ -285,7 +286,7 @@ func (l *loader) option(o *Option) {
 		return
 	}
 	if bad := parseText(at, o.Default); bad != nil {
-		l.failAt(o.Name, bad.Text, bad.HintText) // a test sees to it that this cannot be
+		l.failAt(o.Name, bad.Text, bad.Hint()) // a test sees to it that this cannot be
 	}
 }
 
@@ -366,7 +367,7 @@ func (l *loader) parse(o *Option, at any, text string) {
 		return
 	}
 	if bad := parseText(at, text); bad != nil {
-		l.failAt(o.Name, bad.Text, bad.HintText)
+		l.failAt(o.Name, bad.Text, bad.Hint())
 	}
 }
 
@@ -406,6 +407,6 @@ func (l *loader) secret(o *Option, at any, path, origin, place string, from laye
 		return
 	}
 	if bad := parseText(at, l.meant(o, text, place)); bad != nil {
-		l.failAt(o.Name, "the file's content is not valid", bad.HintText)
+		l.failAt(o.Name, "the file's content is not valid", bad.Hint())
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/spf13/pflag"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -389,9 +390,9 @@ func TestWarnings(t *testing.T) {
 	}.load(t)
 	must.OK(t, err)
 	want := []Warning{
-		{Text: "environment variable WALPOST_BROKER is not used", HintText: "did you mean WALPOST_BROKERS?"},
-		{Text: "environment variable WALPOST_DSN_FLIE is not used", HintText: "did you mean WALPOST_DSN_FILE?"},
-		{Text: "the brokers' certificates are not verified", HintText: "remove kafka.tls.insecure_skip_verify and set the CA certificate in kafka.tls.ca_file"},
+		{Text: "environment variable WALPOST_BROKER is not used", Fix: problem.Plain("did you mean WALPOST_BROKERS?")},
+		{Text: "environment variable WALPOST_DSN_FLIE is not used", Fix: problem.Plain("did you mean WALPOST_DSN_FILE?")},
+		{Text: "the brokers' certificates are not verified", Fix: problem.Plain("remove kafka.tls.insecure_skip_verify and set the CA certificate in kafka.tls.ca_file")},
 	}
 	if diff := cmp.Diff(want, cfg.Warnings); diff != "" {
 		t.Errorf("warnings differ (-want +got):\n%s", diff)
@@ -526,7 +527,7 @@ func TestForeignValuesTakeTheDefaultsPlace(t *testing.T) {
 			{"postgres.publication", "dbz_publication", "connector.json:5"},
 			{"postgres.dsn", "postgres://connector", "connector.json:6"},
 			{"kafka.brokers", "k1:9092,k2:9092", "worker.properties:1"},
-		}, []Warning{{Text: "tasks.max is ignored", HintText: ""}}, nil
+		}, []Warning{{Text: "tasks.max is ignored", Fix: problem.Plain("")}}, nil
 	}})
 	must.OK(t, err)
 	if seen.Properties["transforms"] != "outbox, second" || seen.PropertiesOrigin != "walpost.yaml:4" || seen.Version != "" || !seen.ContextHeaders {

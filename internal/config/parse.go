@@ -23,7 +23,7 @@ func parseText(at any, text string) *Error {
 	case *int:
 		v, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
-			return &Error{quote(text) + " is not a whole number", "write digits only"}
+			return newError(quote(text)+" is not a whole number", "write digits only")
 		}
 		*p = int(v)
 	case *walSize:
@@ -59,7 +59,7 @@ func parseBool(text string) (bool, *Error) {
 	case "false", "f", "no", "n", "off", "0":
 		return false, nil
 	}
-	return false, &Error{quote(text) + " is neither true nor false", "write true or false"}
+	return false, newError(quote(text)+" is neither true nor false", "write true or false")
 }
 
 // scale multiplies a decimal number, rounding down. It reports whether the result fits.
@@ -106,7 +106,7 @@ func parsePairs(text string) (map[string]string, *Error) {
 			pairs[last] += "," + strings.TrimSpace(part)
 		case strings.TrimSpace(part) == "":
 		default:
-			return nil, &Error{quote(part) + " is not a name=value pair", pairsHint}
+			return nil, newError(quote(part)+" is not a name=value pair", pairsHint)
 		}
 	}
 	if len(pairs) == 0 {

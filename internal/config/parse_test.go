@@ -144,7 +144,7 @@ func TestDSNFaultsNeverQuote(t *testing.T) {
 			t.Errorf("%s: got %v, want one fault", dsn, err)
 			continue
 		}
-		for _, line := range []string{list[0].Text, list[0].HintText} {
+		for _, line := range []string{list[0].Text, list[0].Hint()} {
 			if len(line) == 0 || strings.Contains(line, "hunter2") {
 				t.Errorf("%s: got line %q", dsn, line)
 			}

@@ -86,7 +86,7 @@ func (t Table) headerNames() (names []string) {
 func (l *loader) checkRecords() {
 	c := l.cfg
 	if bad := checkName(c.Records.TraceColumn); c.Records.TraceColumn != "" && bad != nil {
-		l.failAt(traceColumnKey, bad.Text, bad.HintText)
+		l.failAt(traceColumnKey, bad.Text, bad.Hint())
 	}
 	for _, o := range []struct {
 		name string

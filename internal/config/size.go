@@ -39,17 +39,17 @@ const sizeHint = "write a number of bytes, or one with a unit: 1000000, 16MB, 32
 var sizeForm = regexp.MustCompile(`^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$`)
 
 func parseSize(text string) (Size, *Error) {
-	bad := &Error{quote(text) + " is not a size", sizeHint}
+	bad := newError(quote(text)+" is not a size", sizeHint)
 	m := sizeForm.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {
 		return 0, bad
 	}
 	number, suffix := m[1], strings.ToUpper(m[2])
 	if len(suffix) == 1 && strings.Contains("KMGT", suffix) {
-		return 0, &Error{
+		return 0, newError(
 			fmt.Sprintf("%q is ambiguous: it can mean %s%sB (powers of 1000) or %[2]s%[3]siB (powers of 1024)", text, number, suffix),
 			"write one of the two",
-		}
+		)
 	}
 	var bytes int64
 	if (suffix == "" || suffix == "B") && !strings.Contains(number, ".") {
@@ -75,10 +75,10 @@ func parseWALSize(text string) (walSize, *Error) {
 	const segment = 16 << 20
 	size, bad := parseSize(text)
 	if bad == nil && size > 0 && size < segment && !strings.ContainsFunc(text, unicode.IsLetter) {
-		bad = &Error{
-			quote(text) + " is ambiguous: walpost would read bytes, where PostgreSQL reads megabytes",
+		bad = newError(
+			quote(text)+" is ambiguous: walpost would read bytes, where PostgreSQL reads megabytes",
 			fmt.Sprintf("add a unit, such as %dMiB", size),
-		}
+		)
 	}
 	return walSize(size), bad
 }

@@ -3,6 +3,7 @@ package config
 import (
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -83,9 +84,9 @@ const tableHint = `write schema.table; a name with a dot or a comma in it goes i
 
 // parseTable reads schema.table or table, each part plain or in double quotes. A * outside of quotes makes it a pattern.
 func parseTable(text string) (Table, *Error) {
-	bad := &Error{quote(text) + " is not a table name", tableHint}
+	bad := newError(quote(text)+" is not a table name", tableHint)
 	if strings.Contains(text, "*") {
-		bad.HintText = "a pattern is not a regular expression: * stands for any characters, as in tenant_*.outbox"
+		bad.Fix = problem.Plain("a pattern is not a regular expression: * stands for any characters, as in tenant_*.outbox")
 	}
 	var parts []string
 	rest, pattern := strings.TrimSpace(text), false
@@ -114,11 +115,11 @@ func parseTable(text string) (Table, *Error) {
 func checkName(s string) *Error {
 	switch {
 	case s == "":
-		return &Error{"must not be empty", "give it a name"}
+		return newError("must not be empty", "give it a name")
 	case len(s) > maxName:
-		return &Error{quote(s) + " is longer than PostgreSQL's 63 bytes", "use the name as PostgreSQL shows it"}
+		return newError(quote(s)+" is longer than PostgreSQL's 63 bytes", "use the name as PostgreSQL shows it")
 	case strings.IndexFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f }) >= 0:
-		return &Error{quote(s) + " has a control character in it", "use the name as PostgreSQL shows it"}
+		return newError(quote(s)+" has a control character in it", "use the name as PostgreSQL shows it")
 	}
 	return nil
 }

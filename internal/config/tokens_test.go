@@ -49,7 +49,7 @@ func TestTokenSettings(t *testing.T) {
 		var shown string
 		if errs, ok := err.(Errors); ok {
 			for _, e := range errs {
-				shown += e.Text + "; " + e.HintText + "\n"
+				shown += e.Text + "; " + e.Hint() + "\n"
 			}
 		} else {
 			shown = string(encode(t, cfg.Settings()))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -97,7 +98,7 @@ func (l *loader) checkPostgres() {
 	}
 	if !l.bad["postgres.publication"] {
 		if bad := checkName(p.Publication); bad != nil {
-			l.failAt("postgres.publication", bad.Text, bad.HintText)
+			l.failAt("postgres.publication", bad.Text, bad.Hint())
 		}
 	}
 	if !l.bad["postgres.status_interval"] && p.StatusInterval > maxStatusInterval {
@@ -224,7 +225,7 @@ func (l *loader) checkSASL() {
 }
 
 func (l *loader) warn(text, hint string) {
-	l.cfg.Warnings = append(l.cfg.Warnings, Warning{Text: text, HintText: hint})
+	l.cfg.Warnings = append(l.cfg.Warnings, Warning{Text: text, Fix: problem.Plain(hint)})
 }
 
 func (l *loader) checkTopics() {
@@ -288,7 +289,7 @@ func (l *loader) checkRetention() {
 	}
 	if r.TimeColumn != "" && !l.bad["retention.time_column"] {
 		if bad := checkName(r.TimeColumn); bad != nil {
-			l.failAt("retention.time_column", bad.Text, bad.HintText)
+			l.failAt("retention.time_column", bad.Text, bad.Hint())
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 )
 
@@ -29,7 +30,7 @@ type file struct {
 }
 
 func (f *file) fail(line int, what, hint string) {
-	f.errs = append(f.errs, &Error{Text: fmt.Sprintf("%s:%d: %s", f.path, line, what), HintText: hint})
+	f.errs = append(f.errs, &Error{Text: fmt.Sprintf("%s:%d: %s", f.path, line, what), Fix: problem.Plain(hint)})
 }
 
 // parseFile reads the structure of the file: every key must be that of an
@@ -76,7 +77,7 @@ func (f *file) syntax(err error, data []byte) {
 	if m[1] != "" {
 		place += ":" + m[1]
 	}
-	f.errs = append(f.errs, &Error{Text: place + ": not valid YAML: " + m[2], HintText: cmp.Or(TabHint(err, data), hint)})
+	f.errs = append(f.errs, &Error{Text: place + ": not valid YAML: " + m[2], Fix: problem.Plain(cmp.Or(TabHint(err, data), hint))})
 }
 
 var tabIndent = regexp.MustCompile(`(?m)^ *\t`)

@@ -40,7 +40,7 @@ func (f *file) scalar(name, expected, hint string, at any, n *yaml.Node, tags ..
 	if n.Kind != yaml.ScalarNode || !slices.Contains(tags, n.ShortTag()) {
 		f.fail(n.Line, fmt.Sprintf("%s: expected %s, found %s", name, expected, found(n)), hint)
 	} else if bad := parseText(at, bare(n.Value)); bad != nil {
-		f.fail(n.Line, name+": "+bad.Text, bad.HintText)
+		f.fail(n.Line, name+": "+bad.Text, bad.Hint())
 	}
 }
 
@@ -91,7 +91,7 @@ func (f *file) pairs(name string, n *yaml.Node) map[string]string {
 	if n.Kind == yaml.ScalarNode && strings.Contains(n.Value, "=") { // as in a flag
 		pairs, bad := parsePairs(n.Value)
 		if bad != nil {
-			f.fail(n.Line, name+": "+bad.Text, bad.HintText)
+			f.fail(n.Line, name+": "+bad.Text, bad.Hint())
 		}
 		return pairs
 	}
@@ -128,7 +128,7 @@ func (f *file) tableName(name string, n *yaml.Node) Table {
 	}
 	t, bad := parseTable(text)
 	if bad != nil {
-		f.fail(n.Line, name+": "+bad.Text, bad.HintText)
+		f.fail(n.Line, name+": "+bad.Text, bad.Hint())
 	}
 	return t
 }
@@ -287,7 +287,7 @@ func (f *file) column(name string, n *yaml.Node, at *string) {
 		return
 	}
 	if bad := checkName(*at); bad != nil {
-		f.fail(n.Line, name+": "+bad.Text, bad.HintText)
+		f.fail(n.Line, name+": "+bad.Text, bad.Hint())
 	}
 }
 

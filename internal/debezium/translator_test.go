@@ -331,7 +331,7 @@ func TestTopicsOfTheWorker(t *testing.T) {
 	tr := &Translator{opt: Options{Spec: &connectorconfig.Spec{StorageTopics: []string{"my_configs"}}}, allowed: map[string]bool{}}
 	must.OK(t, tr.refused(&sink.Record{Topic: "order"}, "public.out", nil))
 	err := tr.refused(&sink.Record{Topic: "my_configs"}, "public.out", []byte("1"))
-	if reject, ok := errors.AsType[*event.Reject](err); !ok || reject.EventID != "1" || !strings.Contains(reject.Text, "Kafka Connect") {
+	if reject, ok := errors.AsType[*event.Reject](err); !ok || reject.EventID != "1" || !strings.Contains(reject.Err.Error(), "Kafka Connect") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -347,7 +347,7 @@ func TestEveryTopicIsAllowed(t *testing.T) {
 	must.OK(t, err)
 	refused := func(what string, made bool, err error, topic string) {
 		t.Helper()
-		if reject, ok := errors.AsType[*event.Reject](err); made || !ok || !strings.Contains(reject.Text, topic) {
+		if reject, ok := errors.AsType[*event.Reject](err); made || !ok || !strings.Contains(reject.Err.Error(), topic) {
 			t.Errorf("%s: got %v, %v", what, made, err)
 		}
 	}

@@ -56,9 +56,9 @@ func away(list []found, slot string) error {
 		return nil
 	}
 	return &Error{
-		Err:      ErrSlotAway,
-		Text:     fmt.Sprintf("no reachable server has slot %q: it may be on %s, which does not respond", slot, addressesOf(silent)),
-		HintText: "start that server, or remove it from --dsn if it is permanently down",
+		Err:  ErrSlotAway,
+		Text: fmt.Sprintf("no reachable server has slot %q: it may be on %s, which does not respond", slot, addressesOf(silent)),
+		Fix:  problem.Plain("start that server, or remove it from --dsn if it is permanently down"),
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 const dsnHint = `write it as "postgres://user@host:5432/database?sslmode=verify-full" or "host=… dbname=… user=…"; ` +
@@ -104,7 +106,7 @@ const fileHint = "make the file readable by walpost, or correct its path in the 
 
 // BadDSN returns the permanent error for a DSN that cannot be used.
 func BadDSN(reason, hint string) error {
-	return &Error{Text: "the DSN cannot be read: " + reason, HintText: hint, permanent: true}
+	return &Error{Text: "the DSN cannot be read: " + reason, Fix: problem.Plain(hint), permanent: true}
 }
 
 func dsnFault(err error) (reason, hint string) {

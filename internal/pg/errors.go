@@ -1,7 +1,6 @@
 package pg
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -20,8 +19,7 @@ import (
 // another what to do about it. Neither holds a password.
 type Error struct {
 	Text     string
-	HintText string          // may be empty
-	Fix      *problem.Remedy // replaces HintText
+	Fix      *problem.Remedy // may be nil
 	SQLState string          // of the server's error, when there is one
 	Err      error           // the cause, may be nil
 
@@ -35,7 +33,7 @@ func (e *Error) Error() string { return e.Text }
 func (e *Error) Hint() string { return e.Remedy().String() }
 
 // Remedy returns what to do.
-func (e *Error) Remedy() *problem.Remedy { return cmp.Or(e.Fix, problem.Plain(e.HintText)) }
+func (e *Error) Remedy() *problem.Remedy { return e.Fix }
 
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Err }
@@ -43,8 +41,8 @@ func (e *Error) Unwrap() error { return e.Err }
 // WrongAnswer is the error for an answer that does not have the form that its query gives.
 func WrongAnswer() error {
 	return &Error{
-		Text:     "the server's response does not match the query",
-		HintText: "check that --dsn points directly to PostgreSQL; set sslmode=verify-full and sslrootcert to verify the server's identity",
+		Text: "the server's response does not match the query",
+		Fix:  problem.Plain("check that --dsn points directly to PostgreSQL; set sslmode=verify-full and sslrootcert to verify the server's identity"),
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 const pluginHint = "add pgoutput to output_plugin_libraries, and reload the server's configuration. " +
@@ -38,7 +40,7 @@ func CheckPlugin(ctx context.Context, conn *pgx.Conn) error {
 	if slices.ContainsFunc(libraryName.FindAllString(list, -1), isPgoutput) {
 		return nil
 	}
-	return &Error{Text: "output_plugin_libraries does not allow pgoutput: it is '" + list + "'", HintText: pluginHint, permanent: true}
+	return &Error{Text: "output_plugin_libraries does not allow pgoutput: it is '" + list + "'", Fix: problem.Plain(pluginHint), permanent: true}
 }
 
 // libraryName matches an element of a list of libraries. A quoted one may contain commas.

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // SchemaOwners gives what is wrong with schema walpost, and what mends it; no row when nothing is wrong. Any
@@ -54,7 +56,7 @@ func noStrangers(ctx context.Context, conn *pgconn.PgConn, sql string) error {
 			return err
 		}
 		if len(r.Rows) > 0 {
-			return &Error{Text: string(r.Rows[0][0]), HintText: string(r.Rows[0][1]), permanent: true}
+			return &Error{Text: string(r.Rows[0][0]), Fix: problem.Plain(string(r.Rows[0][1])), permanent: true}
 		}
 	}
 	return nil

@@ -135,9 +135,9 @@ func twoPrimaries(a, b *Server) error {
 		text = fmt.Sprintf("%s and %s are primaries of two database clusters (system identifiers %s and %s)", a.Address, b.Address, a.SystemID, b.SystemID)
 	}
 	return &Error{
-		Err:      ErrTwoPrimaries,
-		Text:     text + ": cannot determine which one to use",
-		HintText: "stop the unused server, or remove it from --dsn; keep its data until you have confirmed that no application wrote to it",
+		Err:  ErrTwoPrimaries,
+		Text: text + ": cannot determine which one to use",
+		Fix:  problem.Plain("stop the unused server, or remove it from --dsn; keep its data until you have confirmed that no application wrote to it"),
 	}
 }
 

@@ -54,7 +54,7 @@ func (t Tokens) setPassword(ctx context.Context, cfg *pgconn.Config, conn net.Co
 	}
 	secure, ok := conn.(*tls.Conn)
 	if !ok || !Verified(cfg) {
-		return conn, &Error{Text: UnverifiedText, HintText: UnverifiedHint, permanent: true}
+		return conn, &Error{Text: UnverifiedText, Fix: problem.Plain(UnverifiedHint), permanent: true}
 	}
 	if err := secure.HandshakeContext(ctx); err != nil {
 		return conn, err

@@ -114,7 +114,7 @@ func (t *term) planBackfill(ctx context.Context) (plan backfill.Plan, due bool, 
 		return plan, false, nil
 	}
 	large, err := t.backfills.TooLarge(ctx, plan)
-	if _, definite := errors.AsType[*catalog.Error](err); definite || len(large) == 0 && err == nil {
+	if _, definite := catalog.Definite(err); definite || len(large) == 0 && err == nil {
 		return plan, true, nil // the backfill reports what is wrong with the tables
 	}
 	if err != nil {
@@ -151,7 +151,7 @@ func (t *term) runBackfill(intake, delivery context.Context, streamed *term, pla
 		t.backfills.StopWaiting(intake)
 		return 0, nil
 	}
-	if _, definite := errors.AsType[*catalog.Error](err); definite && !errors.Is(err, catalog.ErrInUse) {
+	if _, definite := catalog.Definite(err); definite && !errors.Is(err, catalog.ErrInUse) {
 		return 0, t.cannotBackfill(intake, plan.Gaps, err)
 	}
 	if err != nil {

@@ -773,7 +773,7 @@ func TestMissingCheckpointIsLoggedOnlyWithSlot(t *testing.T) {
 			b := setupWithLog(t, zap.New(core))
 			b.useStore(&left{unreadable: checkpoint.ErrNoStore})
 			if slotError != nil {
-				b.refuse(&catalog.Error{Kind: slotError})
+				b.refuse(&problem.Error{Kind: slotError})
 			}
 			b.start()
 			time.Sleep(3 * time.Second)

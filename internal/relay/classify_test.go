@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -47,13 +48,13 @@ func TestClassifyBlamesTheRightOne(t *testing.T) {
 		{"PostgreSQL's connection", errStreamLost, reconnect, "postgres_unreachable"},
 		{"a locked table", fmt.Errorf("look up: %w", &pgconn.PgError{Code: "55P03"}), reconnect, "table_locked"},
 		{"password", fmt.Errorf("open: %w", pg.Describe(refused)), hold, "postgres_refuses"},
-		{"a row that is too long for the server", fmt.Errorf("stream: %w", &catalog.Error{Kind: slot.ErrUnsendable}), holdLong, "unsendable_row"},
+		{"a row that is too long for the server", fmt.Errorf("stream: %w", &problem.Error{Kind: slot.ErrUnsendable}), holdLong, "unsendable_row"},
 		{"statement", fmt.Errorf("inspect: %w", &pgconn.PgError{Code: "42883"}), hold, "postgres_refuses"},
 		{"checkpoint without rights", fmt.Errorf("%w: %w", checkpoint.ErrNoStore, pg.Describe(&pgconn.PgError{Code: "42501"})), hold, "postgres_refuses"},
-		{"slot in use", &catalog.Error{Kind: catalog.ErrInUse}, waitForSlot, "waiting_for_slot"},
-		{"slot of a relay that prints", &catalog.Error{Kind: slot.ErrOnlyPrinted}, waitForSlot, "only_printed"},
-		{"slot of another program", &catalog.Error{Kind: slot.ErrStranger}, waitForSlot, "another_program"},
-		{"slot lost", &catalog.Error{Kind: slot.ErrLost}, giveUp, "slot_lost"},
+		{"slot in use", &problem.Error{Kind: catalog.ErrInUse}, waitForSlot, "waiting_for_slot"},
+		{"slot of a relay that prints", &problem.Error{Kind: slot.ErrOnlyPrinted}, waitForSlot, "only_printed"},
+		{"slot of another program", &problem.Error{Kind: slot.ErrStranger}, waitForSlot, "another_program"},
+		{"slot lost", &problem.Error{Kind: slot.ErrLost}, giveUp, "slot_lost"},
 		{"events in a quarantine that is off", fmt.Errorf("begin: %w", quarantine.ErrNotEmpty), hold, "quarantine"},
 		{"of neither", errors.New("snapshot: public.orders is not a configured table"), hold, "unexpected"},
 	} {

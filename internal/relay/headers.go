@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 )
@@ -53,5 +54,5 @@ func (h *headers) err() error {
 	if len(texts) == 0 {
 		return nil
 	}
-	return &pg.Error{Text: strings.Join(texts, "; "), HintText: headersHint}
+	return &pg.Error{Text: strings.Join(texts, "; "), Fix: problem.Plain(headersHint)}
 }

@@ -14,7 +14,7 @@ import (
 
 const root = "../.."
 
-// TestEveryKindHasAHint: the kind of a catalog.Error gives the relay its reason. Code that makes such an error gives it a hint. The
+// TestEveryKindHasAHint: the kind of a problem.Error gives the relay its reason. Code that makes such an error gives it a hint. The
 // hints of the other reasons are checked by TestEveryReasonHasAHint, TestReadiness, and TestEveryErrorHasAHint in package sink.
 func TestEveryKindHasAHint(t *testing.T) {
 	t.Parallel()
@@ -50,7 +50,7 @@ func errorsIn(declaration ast.Decl) (all int, bare []token.Pos) {
 		switch n := n.(type) {
 		case *ast.AssignStmt:
 			for _, to := range n.Lhs {
-				assigns = assigns || lastName(to) == "HintText" || lastName(to) == "Fix"
+				assigns = assigns || lastName(to) == "Fix"
 			}
 		case *ast.CompositeLit:
 			fields := make(map[string]ast.Expr)
@@ -63,7 +63,7 @@ func errorsIn(declaration ast.Decl) (all int, bare []token.Pos) {
 				break
 			}
 			all++
-			if text, ok := fields["HintText"].(*ast.BasicLit); fields["HintText"] == nil && fields["Fix"] == nil || ok && len(text.Value) == len(`""`) {
+			if fields["Fix"] == nil {
 				bare = append(bare, n.Pos())
 			}
 		}

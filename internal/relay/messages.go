@@ -88,7 +88,7 @@ func (p *pump) screenUnasked(c *decoder.Change, publish bool, err error) (bool, 
 		cause = rowchange.ContentNotStored(c)
 	}
 	cause.Table = fmt.Sprintf("(logical message %.100q)", c.Message.Prefix)
-	cause.Fix = cause.Fix.OrElse(exclude)
+	cause.Err = problem.WithHint(cause.Err, problem.RemedyOf(cause.Err).OrElse(exclude))
 	return false, cause
 }
 

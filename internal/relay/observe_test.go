@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
@@ -53,7 +54,7 @@ func TestReadyToTakeOver(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	for err, want := range map[error]bool{catalog.ErrInUse: true, slot.ErrOnlyPrinted: false, slot.ErrStranger: false} {
-		k := classify(&catalog.Error{Kind: err})
+		k := classify(&problem.Error{Kind: err})
 		s := health.Snapshot{State: k.state, Reason: k.reason, At: now, SlotAt: now}
 		s.Sink.LastContact = now
 		if s.Judge(); s.Ready || s.StandbyReady != want {

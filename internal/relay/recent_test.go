@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
@@ -79,7 +80,7 @@ func TestRecentDoesNotReplaceTheTransactionsOfAnotherInstance(t *testing.T) {
 		b.awaitConfirmed(end)
 		b.await("a saved transaction", func() bool { return saved.Load() != nil && len(*saved.Load()) == 1 })
 
-		b.refuse(&catalog.Error{Kind: catalog.ErrInUse})
+		b.refuse(&problem.Error{Kind: catalog.ErrInUse})
 		b.cut()
 		b.await("a standby", b.relay.WaitsForSlot)
 		synctest.Wait()

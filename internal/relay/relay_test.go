@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
@@ -144,7 +145,7 @@ func TestI6LostSlotEndsTheRelay(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				b := setup(t)
-				b.openErr = &catalog.Error{Kind: kind, Text: "gone", HintText: "the way out"}
+				b.openErr = &problem.Error{Kind: kind, Text: "gone", Fix: problem.Plain("the way out")}
 				b.start()
 				err := b.result()
 				if !errors.Is(err, kind) || !NeedsDecision(err) {
@@ -279,7 +280,7 @@ func TestBrokenPublicationStopsConfirming(t *testing.T) {
 		b.start()
 		b.commit(row{"1", "a", "one"})
 		b.awaitRecords(1)
-		b.monitor.Broken(&catalog.Error{Kind: catalog.ErrPublication, Text: "publication gone", HintText: "decide"})
+		b.monitor.Broken(&problem.Error{Kind: catalog.ErrPublication, Text: "publication gone", Fix: problem.Plain("decide")})
 		b.await("holding", func() bool { return b.relay.Snapshot().State == health.Holding })
 		b.kafka.ack(0)
 		s := b.relay.Snapshot()
@@ -297,7 +298,7 @@ func TestSlotInUseWaitsAndTakesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)
 		b.kafka.auto = true
-		b.openErr = &catalog.Error{Kind: catalog.ErrInUse, Text: `slot "walpost" is active for PID 42`}
+		b.openErr = &problem.Error{Kind: catalog.ErrInUse, Text: `slot "walpost" is active for PID 42`}
 		b.start()
 		b.await("waiting", func() bool { return b.relay.Snapshot().State == health.WaitingForSlot })
 		if s := b.relay.Snapshot(); s.Ready || !strings.Contains(s.Detail, "PID 42") {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -34,7 +35,7 @@ func TestRelayWithoutStream(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, fenced=%t", name, fenced), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					b, l := withEventInFlight(t, fenced)
-					b.refuse(&catalog.Error{Kind: test.refusal})
+					b.refuse(&problem.Error{Kind: test.refusal})
 					b.cut()
 					time.Sleep(2 * time.Second)
 					if test.claimed {
@@ -73,7 +74,7 @@ func TestLostSlotWaitsForTheBuffer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := withEventInFlight(t, false)
-		b.refuse(&catalog.Error{Kind: slot.ErrNotFound})
+		b.refuse(&problem.Error{Kind: slot.ErrNotFound})
 		b.cut()
 		time.Sleep(time.Hour)
 		if len(b.ended) > 0 || len(b.relay.gaps.Open()) != 1 {

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -17,7 +18,7 @@ func (unaskedMessages) Unasked() bool { return true }
 
 func (u unaskedMessages) Message(c *decoder.Change, rec *sink.Record) (bool, error) {
 	if string(c.Message.Content) == "bad" {
-		return false, &event.Reject{Text: "cannot be written"}
+		return false, &event.Reject{Err: errors.New("cannot be written")}
 	}
 	return u.messages.Message(c, rec)
 }

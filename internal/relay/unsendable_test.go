@@ -27,7 +27,7 @@ func TestUnsendableRow(t *testing.T) {
 		_, end := b.commit(row{"1", "a", "one"})
 		b.mu.Lock()
 		b.add(999, beginMessage(800))
-		b.fault = &catalog.Error{Kind: slot.ErrUnsendable, Text: "PostgreSQL cannot send a row", HintText: "upgrade it"}
+		b.fault = &catalog.Error{Kind: slot.ErrUnsendable, Text: "PostgreSQL cannot send a row", Fix: problem.Plain("upgrade it")}
 		b.mu.Unlock()
 		b.start()
 		b.awaitConfirmed(end)

@@ -25,7 +25,7 @@ type Commands interface {
 	CheckSupported(command string, givesUp bool) error
 	// CheckKnown returns a warning if the configuration names a source that this database has never had, or nil. A
 	// command would report on it as if all were well.
-	CheckKnown(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) *catalog.Error
+	CheckKnown(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) *problem.Error
 	// CheckBeforeCleanup refuses to delete rows from tables that the source was not created for.
 	CheckBeforeCleanup(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) error
 
@@ -68,28 +68,28 @@ func (c cursorSource) CheckSupported(command string, givesUp bool) error {
 	return cli.UsageError("walpost "+command+" needs a replication slot, and source poll has none", hint)
 }
 
-func (s slotSource) CheckKnown(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) *catalog.Error {
+func (s slotSource) CheckKnown(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) *problem.Error {
 	return checkKnown(ctx, conn, s.name(), tables)
 }
 
 // CheckKnown first looks for a cursor of the same name with another number of shares.
-func (c cursorSource) CheckKnown(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) *catalog.Error {
+func (c cursorSource) CheckKnown(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) *problem.Error {
 	first := c.shares()[0]
 	name, _, configured := checkpoint.ShareOf(first)
 	all, _ := checkpoint.Cursors(ctx, conn) // the command itself reports a server that does not answer
 	for _, other := range all {
 		if otherName, _, created := checkpoint.ShareOf(other); otherName == name && created != configured && !slices.Contains(all, first) {
-			return &catalog.Error{
+			return &problem.Error{
 				Kind: slot.ErrNotFound, Text: fmt.Sprintf("cursor %q was created with --shares %d, not %d", name, created, configured),
-				HintText: fmt.Sprintf("pass --shares %d", created),
+				Fix: problem.Plain(fmt.Sprintf("pass --shares %d", created)),
 			}
 		}
 	}
 	return checkKnown(ctx, conn, first, tables)
 }
 
-func checkKnown(ctx context.Context, conn *pgx.Conn, name string, tables []catalog.Table) *catalog.Error {
-	if unknown, ok := errors.AsType[*catalog.Error](setup.CheckKnown(ctx, conn, name, tables)); ok && unknown.Kind == slot.ErrNotFound {
+func checkKnown(ctx context.Context, conn *pgx.Conn, name string, tables []catalog.Table) *problem.Error {
+	if unknown, ok := catalog.Definite(setup.CheckKnown(ctx, conn, name, tables)); ok && unknown.Kind == slot.ErrNotFound {
 		return unknown
 	}
 	return nil
@@ -125,7 +125,7 @@ func (slotSource) WarningsAfterInit(context.Context, *pgx.Conn) []*problem.Error
 func (c cursorSource) WarningsAfterInit(ctx context.Context, conn *pgx.Conn) (warnings []*problem.Error) {
 	for _, share := range c.shares() {
 		err := CheckCursor(ctx, conn, c.cfg.ForShare(share))
-		if refused, ok := errors.AsType[*catalog.Error](err); ok && errors.Is(err, slot.ErrForeign) {
+		if refused, ok := catalog.Definite(err); ok && errors.Is(err, slot.ErrForeign) {
 			warnings = append(warnings, &problem.Error{Text: "a relay will not start: " + refused.Error(), Fix: refused.Remedy()})
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
@@ -16,7 +17,7 @@ import (
 func TestPendingHintOfABrokenSlot(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[error]string{slot.ErrLost: "walpost recover", slot.ErrNotFound: "walpost recover", catalog.ErrUnfit: "walpost status"} {
-		if hint := drainHint(&catalog.Error{Kind: kind}); !strings.HasPrefix(hint.String(), want) {
+		if hint := drainHint(&problem.Error{Kind: kind}); !strings.HasPrefix(hint.String(), want) {
 			t.Errorf("%v: %s", kind, hint)
 		}
 	}

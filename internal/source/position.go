@@ -11,11 +11,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
-	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Position is where a source stands, and which events it can no longer deliver.
@@ -112,7 +112,7 @@ func (s slotSource) Lost(info *slot.Info, database string, open []checkpoint.Gap
 	}
 	for _, g := range open {
 		if g.Reason == checkpoint.SlotLost && g.To == 0 { // only the relay has seen it: the catalog shows a valid slot
-			return &catalog.Error{Kind: slot.ErrLost, Text: g.Detail}
+			return &problem.Error{Kind: slot.ErrLost, Text: g.Detail}
 		}
 	}
 	return nil

@@ -27,7 +27,7 @@ type Preflight interface {
 	// It returns the server's system identifier and the slot, as far as there is one and the server tells.
 	CheckServer(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, application string, f *diagnosis.CheckPostgresFacts) (systemID string, info *slot.Info)
 	// CheckTables checks what the source needs of outbox tables that exist.
-	CheckTables(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) (warnings []*catalog.Error, err error)
+	CheckTables(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) (warnings []*problem.Error, err error)
 }
 
 func (s slotSource) NewCheckFacts() diagnosis.CheckPostgresFacts {
@@ -98,10 +98,10 @@ func (cursorSource) CheckServer(ctx context.Context, conn *pgx.Conn, _ *pgx.Conn
 	return systemID, nil
 }
 
-func (slotSource) CheckTables(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) ([]*catalog.Error, error) {
+func (slotSource) CheckTables(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) ([]*problem.Error, error) {
 	return setup.PartitionWarnings(ctx, conn, tables)
 }
 
-func (c cursorSource) CheckTables(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) ([]*catalog.Error, error) {
+func (c cursorSource) CheckTables(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) ([]*problem.Error, error) {
 	return setup.MarkIndexWarnings(ctx, conn, tables[0], c.cfg.Postgres.MarkColumn)
 }

@@ -179,7 +179,7 @@ func failed(err error) bool { return err != nil && !errors.Is(err, checkpoint.Er
 
 // unanswered tells a failed query from a definite answer that something is wrong.
 func unanswered(err error) bool {
-	_, definite := errors.AsType[*catalog.Error](err)
+	_, definite := catalog.Definite(err)
 	return err != nil && (!definite || pg.SQLState(err) != "" && pg.IsPassing(err))
 }
 

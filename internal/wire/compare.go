@@ -30,8 +30,8 @@ import (
 func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]byte, error), conn *pgx.Conn, outbox *tables.Outbox, opt verify.Options) (*verify.Report, error) {
 	if outbox.NoID {
 		return nil, &problem.Error{
-			Text:     "the tables cannot be compared with Kafka: a connector transform drops the id header, which identifies events in Kafka",
-			HintText: "remove id from the headers of DropHeaders; events that are already published will still lack it",
+			Text: "the tables cannot be compared with Kafka: a connector transform drops the id header, which identifies events in Kafka",
+			Fix:  problem.Plain("remove id from the headers of DropHeaders; events that are already published will still lack it"),
 		}
 	}
 	set, err := outbox.Resolve(ctx, conn, tables.ForHistory)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg/streaming"
@@ -44,7 +45,7 @@ func TestRelayEndsByItself(t *testing.T) {
 		Source: relay.Source{
 			NewMonitor: func(slot.Watcher) relay.Monitor { return noMonitor{} },
 			Open: func(context.Context, slot.Begin, *catalog.Published, streaming.Consumer) (relay.Stream, error) {
-				return nil, &catalog.Error{Kind: slot.ErrForeign, Text: "another history"}
+				return nil, &problem.Error{Kind: slot.ErrForeign, Text: "another history"}
 			},
 		},
 		NewSink: func(acked func([]sink.Ack)) (sink.Sink, error) { return sink.NewStdout(io.Discard, acked), nil },

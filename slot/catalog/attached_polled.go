@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -122,7 +123,7 @@ func CheckPolledSince(ctx context.Context, conn *pgx.Conn, mark string) error {
 	}
 	return &Error{
 		Kind: ErrTable, Text: "a partition that was attached to " + t.String() + " may have unpublished rows, and no relay has checked them",
-		HintText: "start the relay, which needs SELECT on the table to check them",
+		Fix: problem.Plain("start the relay, which needs SELECT on the table to check them"),
 	}
 }
 

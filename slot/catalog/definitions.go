@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -116,9 +117,9 @@ func (f *foundTables) definitions(isSelected func(Table) bool) (defs []*Definiti
 				continue
 			}
 			return nil, &Error{
-				Kind:     ErrTable,
-				Text:     t.String() + " is not a table",
-				HintText: "specify the underlying table: views and foreign tables cannot be published",
+				Kind: ErrTable,
+				Text: t.String() + " is not a table",
+				Fix:  problem.Plain("specify the underlying table: views and foreign tables cannot be published"),
 			}
 		}
 		defs = append(defs, &Definition{Table: t.Table, OID: t.OID, Partitioned: t.Kind == "p", Persistent: t.Persistent})

@@ -1,16 +1,16 @@
 package catalog
 
 import (
-	"cmp"
 	"errors"
 	"strings"
 
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/pg"
 )
 
-// What callers branch on. Every *Error wraps exactly one of these, or of those in package slot.
+// The kinds that callers branch on. An *Error has one of these, or of those in package slot, and so can a *problem.Error.
 var (
 	ErrInUse       = errors.New("slot in use")               // passing: another instance streams
 	ErrUnfit       = errors.New("unsuitable slot")           // two_phase, plugin, database, physical
@@ -20,16 +20,14 @@ var (
 	ErrDenied      = errors.New("not permitted")             // authentication or privileges
 )
 
-// Error says in one line what is wrong and in another what to do about it.
-// Neither holds a password.
+// Error is a definite answer about a slot, a publication or a table. Only package slot and its subpackages create one.
+// It never contains a password.
 type Error struct {
 	Kind     error
 	Text     string
-	HintText string // the hint as plain text, used if Fix is nil; may be empty
-	SQLState string // of the server's error, when there is one
-	Err      error  // the cause, may be nil
-	// Fix is the hint as steps. It takes precedence over HintText.
-	Fix *problem.Remedy
+	Fix      *problem.Remedy // may be nil
+	SQLState string          // of the server's error, when there is one
+	Err      error           // the cause, may be nil
 	// At is the change that the server could not decode; zero: it is none of that, or the server did not say.
 	At pglogrepl.LSN
 	// MessageEnd is the end of the logical message that the server could not send; zero: it failed on something else.
@@ -53,7 +51,7 @@ func (e *Error) Error() string {
 func (e *Error) Hint() string { return e.Remedy().String() }
 
 // Remedy returns the hint as steps, for walpost's own output.
-func (e *Error) Remedy() *problem.Remedy { return cmp.Or(e.Fix, problem.Plain(e.HintText)) }
+func (e *Error) Remedy() *problem.Remedy { return e.Fix }
 
 // Unwrap gives the kind and the cause.
 func (e *Error) Unwrap() []error {
@@ -61,4 +59,37 @@ func (e *Error) Unwrap() []error {
 		return []error{e.Kind}
 	}
 	return []error{e.Kind, e.Err}
+}
+
+// Problem returns e as a problem.Error of the same kind.
+func (e *Error) Problem() *problem.Error {
+	return &problem.Error{Kind: e.Kind, Text: e.Error(), Fix: e.Fix, Err: e}
+}
+
+// Definite returns the outermost error in err's tree that has a kind. Without one, err says only that a query got no answer.
+func Definite(err error) (*problem.Error, bool) {
+	if e, ok := err.(*problem.Error); ok && e.Kind != nil {
+		return e, true
+	}
+	switch err := err.(type) {
+	case *Error:
+		return err.Problem(), true
+	case interface{ Unwrap() error }:
+		return Definite(err.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, each := range err.Unwrap() {
+			if e, ok := Definite(each); ok {
+				return e, true
+			}
+		}
+	}
+	return nil, false
+}
+
+// SQLState is like pg.SQLState, and also finds the code of an Error that has no cause.
+func SQLState(err error) string {
+	if e, ok := errors.AsType[*Error](err); ok && e.SQLState != "" {
+		return e.SQLState
+	}
+	return pg.SQLState(err)
 }

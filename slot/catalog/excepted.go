@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -44,7 +45,7 @@ func (p *Publication) excepts(ctx context.Context, conn *pgx.Conn, def *Definiti
 	}
 	return &Error{
 		Kind: ErrPublication, Unpublished: &Unpublished{def.Table, def.OID},
-		Text:     fmt.Sprintf("publication %q excludes table %s in its EXCEPT clause", p.Name, def.Table),
-		HintText: "begin; " + fix + "; " + alter + "(publish = '" + p.Operations() + "'); commit; rows written meanwhile are shown as a gap",
+		Text: fmt.Sprintf("publication %q excludes table %s in its EXCEPT clause", p.Name, def.Table),
+		Fix:  problem.Plain("begin; " + fix + "; " + alter + "(publish = '" + p.Operations() + "'); commit; rows written meanwhile are shown as a gap"),
 	}
 }

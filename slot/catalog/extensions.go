@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -66,16 +67,16 @@ func (e *extensions) check(ctx context.Context, conn *pgx.Conn, tables []Table) 
 
 func citusTable(t Table) error {
 	return &Error{
-		Kind:     ErrTable,
-		Text:     "table " + t.String() + " is a Citus distributed, reference or managed table: its rows are written to shards, so the table has no WAL on the coordinator and no event would be published",
-		HintText: "use an ordinary table on the coordinator as the outbox; Citus converts this one with: select undistribute_table(" + pg.QuoteLiteral(t.Quoted()) + ")",
+		Kind: ErrTable,
+		Text: "table " + t.String() + " is a Citus distributed, reference or managed table: its rows are written to shards, so the table has no WAL on the coordinator and no event would be published",
+		Fix:  problem.Plain("use an ordinary table on the coordinator as the outbox; Citus converts this one with: select undistribute_table(" + pg.QuoteLiteral(t.Quoted()) + ")"),
 	}
 }
 
 func hypertable(t Table) error {
 	return &Error{
-		Kind:     ErrTable,
-		Text:     "table " + t.String() + " is a TimescaleDB hypertable: its rows are written to chunks, which are not published",
-		HintText: "use an ordinary or a partitioned table as the outbox, and keep the hypertable until its events are copied or no longer needed",
+		Kind: ErrTable,
+		Text: "table " + t.String() + " is a TimescaleDB hypertable: its rows are written to chunks, which are not published",
+		Fix:  problem.Plain("use an ordinary or a partitioned table as the outbox, and keep the hypertable until its events are copied or no longer needed"),
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // ParsedMark is a decoded Mark. A Mark describes every table, so code that checks tables one by one parses it only once.
@@ -36,7 +38,7 @@ func (m ParsedMark) Lacks(oid uint32) bool {
 func (p *Published) Unchanged(mark ParsedMark) error {
 	for _, t := range p.Tables {
 		if mark.before == nil || mark.Lacks(t.OID) {
-			return &Error{Kind: ErrPublication, Text: "no relay has checked table " + t.String() + " in publication " + quote(p.Name), HintText: "start the relay, which checks the table automatically"}
+			return &Error{Kind: ErrPublication, Text: "no relay has checked table " + t.String() + " in publication " + quote(p.Name), Fix: problem.Plain("start the relay, which checks the table automatically")}
 		}
 	}
 	return p.changedSince(mark)

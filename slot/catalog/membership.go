@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -131,9 +132,9 @@ func (p *Publication) checkMembership(ctx context.Context, conn *pgx.Conn, table
 				return p.excepts(ctx, conn, def, e.Rel)
 			case e.HasFilter:
 				return &Error{
-					Kind:     ErrPublication,
-					Text:     fmt.Sprintf("publication %q has a row filter on %s: events that it hides would be lost", p.Name, t.Table),
-					HintText: publishAnew(p.Name, t.Table),
+					Kind: ErrPublication,
+					Text: fmt.Sprintf("publication %q has a row filter on %s: events that it hides would be lost", p.Name, t.Table),
+					Fix:  problem.Plain(publishAnew(p.Name, t.Table)),
 				}
 			case e.Covers && t.Membership == 0:
 				t.Membership, t.Version, t.Inherited = e.OID, e.Version, e.Rel != t.OID

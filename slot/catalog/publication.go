@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
@@ -259,9 +260,9 @@ func checkMessagesOnly(ctx context.Context, conn *pgx.Conn, p *Published) error 
 		return err
 	}
 	return &Error{
-		Kind:     ErrPublication,
-		Text:     fmt.Sprintf("publication %q has tables, such as %s, and source message publishes no rows", p.Name, others[0]),
-		HintText: "if that is the outbox, omit --source message; if not, choose other names with --slot and --publication",
+		Kind: ErrPublication,
+		Text: fmt.Sprintf("publication %q has tables, such as %s, and source message publishes no rows", p.Name, others[0]),
+		Fix:  problem.Plain("if that is the outbox, omit --source message; if not, choose other names with --slot and --publication"),
 	}
 }
 
@@ -286,9 +287,9 @@ func checkColumns(ctx context.Context, conn *pgx.Conn, p *Published, t *Publishe
 		return nil
 	}
 	return &Error{
-		Kind:     ErrPublication,
-		Text:     fmt.Sprintf("publication %q leaves out columns of %s: %s", p.Name, t.Table, strings.Join(hidden, ", ")),
-		HintText: publishAnew(p.Name, t.Table) + "; rows written meanwhile are shown as a gap",
+		Kind: ErrPublication,
+		Text: fmt.Sprintf("publication %q leaves out columns of %s: %s", p.Name, t.Table, strings.Join(hidden, ", ")),
+		Fix:  problem.Plain(publishAnew(p.Name, t.Table) + "; rows written meanwhile are shown as a gap"),
 	}
 }
 

@@ -48,7 +48,7 @@ func quote(s string) string { return strconv.Quote(s) }
 func DescribeOnSlot(name, doing string, err error) error {
 	if pg.SQLState(err) == pgerrcode.ObjectInUse {
 		return &Error{Kind: ErrInUse, Text: "slot " + strconv.Quote(name) + " is in use", SQLState: pgerrcode.ObjectInUse, Err: err,
-			HintText: "stop the program that streams from it"}
+			Fix: problem.Plain("stop the program that streams from it")}
 	}
 	return Describe(doing, err)
 }

@@ -136,9 +136,9 @@ func Moved(ctx context.Context, conn *pgx.Conn, t Table) error {
 		return err
 	}
 	return &Error{
-		Kind:     ErrTable,
-		Text:     t.String() + " is " + now.String() + " now",
-		HintText: "use the new name for the relay and every command, then restart the relay: --table " + shell.Quote(now.String()),
+		Kind: ErrTable,
+		Text: t.String() + " is " + now.String() + " now",
+		Fix:  problem.Plain("use the new name for the relay and every command, then restart the relay: --table " + shell.Quote(now.String())),
 	}
 }
 
@@ -158,9 +158,9 @@ func missingTable(ctx context.Context, conn *pgx.Conn, t Table) error {
 func (d *Definition) Check(fits func(*Definition) error) error {
 	if !d.Persistent {
 		return &Error{
-			Kind:     ErrTable,
-			Text:     "table " + d.String() + " is unlogged or temporary: its changes never reach the WAL",
-			HintText: "alter table " + d.Quoted() + " set logged",
+			Kind: ErrTable,
+			Text: "table " + d.String() + " is unlogged or temporary: its changes never reach the WAL",
+			Fix:  problem.Plain("alter table " + d.Quoted() + " set logged"),
 		}
 	}
 	if fits == nil {

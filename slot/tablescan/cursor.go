@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -204,12 +205,12 @@ func (c *Cursor) explain(err error) error {
 	case state == pgerrcode.InsufficientPrivilege:
 		return &catalog.Error{
 			Kind: catalog.ErrDenied, Text: doing, SQLState: state, Err: err,
-			HintText: "grant select on " + c.def.Quoted() + " to " + pg.QuoteIdent(c.conn.Config().User) + "; under row-level security the role needs bypassrls",
+			Fix: problem.Plain("grant select on " + c.def.Quoted() + " to " + pg.QuoteIdent(c.conn.Config().User) + "; under row-level security the role needs bypassrls"),
 		}
 	case state == pgerrcode.ConfigurationLimitExceeded: // temp_file_limit
-		return &catalog.Error{Kind: catalog.ErrServer, Text: doing, SQLState: state, Err: err, HintText: "select fewer rows at a time, or raise temp_file_limit"}
+		return &catalog.Error{Kind: catalog.ErrServer, Text: doing, SQLState: state, Err: err, Fix: problem.Plain("select fewer rows at a time, or raise temp_file_limit")}
 	case strings.HasPrefix(state, "42"), strings.HasPrefix(state, "22"):
-		return &catalog.Error{Kind: catalog.ErrTable, Text: doing, SQLState: state, Err: err, HintText: "the table's columns are " + columnNames(c.def)}
+		return &catalog.Error{Kind: catalog.ErrTable, Text: doing, SQLState: state, Err: err, Fix: problem.Plain("the table's columns are " + columnNames(c.def))}
 	}
 	return catalog.Describe(doing, err)
 }

@@ -65,7 +65,7 @@ func emptiedError(n int64, def *catalog.Definition, column string, replaces bool
 		hint += fmt.Sprintf(", and if some keep their value, confirm that with: comment on column %s.%s is '%s'", def, pg.QuoteIdent(column), filledComment)
 	}
 	return &catalog.Error{
-		Kind: catalog.ErrTable, HintText: hint,
+		Kind: catalog.ErrTable, Fix: problem.Plain(hint),
 		Text: fmt.Sprintf("%d rows of %s %s older than its column %s, and have no value of their own in it: they would be tombstones, or have the column's default", n, def, are, column),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -192,7 +193,7 @@ func (p *Pass) Rows(ctx context.Context, def *catalog.Definition, each func(row 
 	if err == nil && p.resumed && *unread != (tally{}) {
 		return &catalog.Error{
 			Kind: catalog.ErrInUse, Text: "the order of " + def.String() + " changed while the snapshot resumed",
-			HintText: "no action is needed: the relay takes a new snapshot",
+			Fix: problem.Plain("no action is needed: the relay takes a new snapshot"),
 		}
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
@@ -37,9 +38,9 @@ func (s *Snapshot) awaitReplay(ctx context.Context, primary *pgx.Conn) error {
 		}
 		if time.Now().After(deadline) {
 			return &pg.Error{
-				Err:      context.DeadlineExceeded,
-				Text:     fmt.Sprintf("the standby did not reach the primary's position %s within %s", end, s.opt.Wait),
-				HintText: "walpost retries automatically; check the standby's log for why WAL replay is lagging",
+				Err:  context.DeadlineExceeded,
+				Text: fmt.Sprintf("the standby did not reach the primary's position %s within %s", end, s.opt.Wait),
+				Fix:  problem.Plain("walpost retries automatically; check the standby's log for why WAL replay is lagging"),
 			}
 		}
 		if err := retry.Wait(ctx, 20*time.Millisecond); err != nil {

@@ -29,7 +29,7 @@ func (s *Snapshot) refused(def *catalog.Definition, err error) error {
 	if s.opt.Order != "" && state != pgerrcode.InsufficientPrivilege && strings.HasPrefix(state, "42") {
 		return &catalog.Error{
 			Kind: catalog.ErrTable, SQLState: state, Err: err, Text: "the rows of " + def.String() + " cannot be ordered by " + s.opt.Order,
-			HintText: "name a column of the table, or an expression, in postgres.snapshot_order",
+			Fix: problem.Plain("name a column of the table, or an expression, in postgres.snapshot_order"),
 		}
 	}
 	e, ok := errors.AsType[*catalog.Error](err)

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -31,7 +32,7 @@ func WrittenAt(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, col
 	}
 	return "", &catalog.Error{
 		Kind: catalog.ErrTable, Text: "cannot determine when the rows of " + def.String() + " were written",
-		HintText: "name a column of type timestamptz with --time-column; the table has " + columnNames(def),
+		Fix: problem.Plain("name a column of type timestamptz with --time-column; the table has " + columnNames(def)),
 	}
 }
 
@@ -55,7 +56,7 @@ func WrittenIn(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, col
 	}
 	return "", &catalog.Error{
 		Kind: catalog.ErrTable, Text: "no column records when the rows of " + def.String() + " were written",
-		HintText: "name a timestamp column in retention.time_column; the table has " + columnNames(def),
+		Fix: problem.Plain("name a timestamp column in retention.time_column; the table has " + columnNames(def)),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 )
 
@@ -80,7 +81,7 @@ func (p *published) explain(dir string) (*explained, error) {
 		return nil, err
 	}
 	for _, fault := range many {
-		if fault.HintText == "" {
+		if problem.Hint(fault) == "" {
 			return nil, fmt.Errorf("%s: %s: no hint", p.file, fault.Text)
 		}
 		e.refusals = append(e.refusals, strings.TrimPrefix(fault.Text, dir+string(filepath.Separator)))

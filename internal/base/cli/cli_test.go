@@ -65,7 +65,7 @@ func TestPrintError(t *testing.T) {
 		"hint":            {hinted{plain}, "error: slot is lost\nhint: do this\n"},
 		"wrapped hint":    {fmt.Errorf("run: %w", hinted{plain}), "error: run: slot is lost\nhint: do this\n"},
 		"hint through it": {&problem.Error{Code: 4, Err: hinted{plain}}, "error: slot is lost\nhint: do this\n"},
-		"hint over it":    {&problem.Error{Code: 4, Err: hinted{plain}, HintText: "or that"}, "error: slot is lost\nhint: or that\n"},
+		"hint over it":    {&problem.Error{Code: 4, Err: hinted{plain}, Fix: problem.Plain("or that")}, "error: slot is lost\nhint: or that\n"},
 		"list":            {fmt.Errorf("load: %w", list{hinted{plain}, plain}), "error: slot is lost\nhint: do this\nerror: slot is lost\n"},
 		"many lines":      {errors.New("failed to connect:\n\thost a: no\n\n\thost b: no\n"), "error: failed to connect: host a: no host b: no\n"},
 		"secret":          {errors.New("password=hunter2"), "error: password=********\n"},

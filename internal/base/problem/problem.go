@@ -13,11 +13,11 @@ import (
 // Error is an error with a hint and an exit code. Set Text, Err or both. A field that is left empty takes
 // its value from the cause.
 type Error struct {
-	Code     int     // the exit code, one of those in package cli
-	Text     string  // what went wrong; it replaces the message of the cause
-	HintText string  // what to do about it, if that is one step without a command
-	Fix      *Remedy // what to do about it otherwise
-	Err      error   // the cause
+	Code int     // the exit code, one of those in package cli
+	Kind error   // a sentinel that errors.Is finds, such as catalog.ErrTable; it may be nil
+	Text string  // what went wrong; it replaces the message of the cause
+	Fix  *Remedy // what to do about it
+	Err  error   // the cause
 }
 
 // Advice is a plain hint, which is shown whole and gets no flags, or a remedy.
@@ -47,8 +47,11 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
+// Is reports whether target is the error's kind.
+func (e *Error) Is(target error) bool { return errors.Is(e.Kind, target) }
+
 // Remedy returns what to do.
-func (e *Error) Remedy() *Remedy { return cmp.Or(e.Fix, Plain(e.HintText), RemedyOf(e.Err)) }
+func (e *Error) Remedy() *Remedy { return cmp.Or(e.Fix, RemedyOf(e.Err)) }
 
 // Hint renders the remedy. Errors of the exported packages have the same method.
 func (e *Error) Hint() string { return e.Remedy().String() }

@@ -9,7 +9,7 @@ import (
 
 func TestEmptyFieldsComeFromTheCause(t *testing.T) {
 	t.Parallel()
-	cause := &Error{Code: 4, Text: "the slot is lost", HintText: "recover", Err: io.EOF}
+	cause := &Error{Code: 4, Text: "the slot is lost", Fix: Plain("recover"), Err: io.EOF}
 	for name, test := range map[string]struct {
 		err        error
 		text, hint string

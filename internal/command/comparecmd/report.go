@@ -30,15 +30,15 @@ func comparisonError(r *Result) error {
 	switch {
 	case r.Different() > 0:
 		err.Text = fmt.Sprintf("%s of %s records differ from %s", words.Thousands(r.Different()), words.Thousands(r.Compared), r.wording.records)
-		err.HintText = r.wording.differentHint + "; --show-payloads shows how values differ"
+		err.Fix = problem.Plain(r.wording.differentHint + "; --show-payloads shows how values differ")
 	case r.Compared > 0:
 		return nil
 	case r.Pending > 0 && r.wording.lagsHint != "":
 		err.Text = "nothing was compared: no record of " + r.wording.records + " was found for " + words.Plural(r.Pending, "event")
-		err.HintText = r.wording.lagsHint
+		err.Fix = problem.Plain(r.wording.lagsHint)
 	default:
 		err.Text = "nothing was compared: the slot had no event to publish"
-		err.HintText = "compare while the application writes events and no long transaction is open, or increase --wait"
+		err.Fix = problem.Plain("compare while the application writes events and no long transaction is open, or increase --wait")
 	}
 	return err
 }

@@ -81,7 +81,7 @@ func convert(a *command.App, cmd *cobra.Command, file string) error {
 	}
 	for _, e := range report.Sorted() {
 		if e.Severity == connectorconfig.SeverityDiffers {
-			a.Warn(e.Key+": "+e.Does+"; "+e.Difference, e.Remedy())
+			a.Warn(e.Key+": "+e.Does+"; "+e.Difference, e.Hint)
 		}
 	}
 	return nil

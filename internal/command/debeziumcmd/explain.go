@@ -117,7 +117,7 @@ func startProblems(a *command.App, cmd *cobra.Command, file string, spec *connec
 	for _, err := range errs {
 		entries = append(entries, connectorconfig.Entry{
 			Key: startKey, Origin: file, Decision: connectorconfig.Refused, Severity: connectorconfig.SeverityRefused,
-			Does: logging.Scrub(err.Error()), HintText: problem.HintOr(err, ""),
+			Does: logging.Scrub(err.Error()), Hint: problem.Plain(problem.HintOr(err, "")),
 		})
 	}
 	return entries
@@ -136,7 +136,7 @@ func printExplanation(w io.Writer, verdict, file string, entries []connectorconf
 		// Settings of which the same is to be said share a paragraph.
 		first := shown[0]
 		same := func(e connectorconfig.Entry) bool {
-			return e.Does == first.Does && e.Severity == first.Severity && (e.Severity != connectorconfig.SeverityRefused || e.HintText == first.HintText)
+			return e.Does == first.Does && e.Severity == first.Severity && (e.Severity != connectorconfig.SeverityRefused || e.Hint.String() == first.Hint.String())
 		}
 		if all {
 			same = func(e connectorconfig.Entry) bool { return e == first }
@@ -173,8 +173,8 @@ func writeEntries(b *strings.Builder, folder string, list []connectorconfig.Entr
 		switch {
 		case e.Variable != "":
 			variables = append(variables, e.Variable)
-		case e.HintText != "" && !slices.Contains(ways, sentence(e.HintText)):
-			ways = append(ways, sentence(e.HintText))
+		case e.Hint.String() != "" && !slices.Contains(ways, sentence(e.Hint.String())):
+			ways = append(ways, sentence(e.Hint.String()))
 		}
 	}
 	if len(variables) > 0 {

@@ -170,7 +170,7 @@ func drillRun(a *command.App, cmd *cobra.Command, name string, events int, keep 
 		return err
 	}
 	if !report.Held() {
-		return &problem.Error{Code: cli.Findings, Err: errors.New("the drill failed at least one check"), HintText: "see the lines that end with FAILED"}
+		return &problem.Error{Code: cli.Findings, Err: errors.New("the drill failed at least one check"), Fix: problem.Plain("see the lines that end with FAILED")}
 	}
 	return nil
 }

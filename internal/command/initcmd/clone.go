@@ -45,7 +45,7 @@ func refuseOriginal(ctx context.Context, s *command.Session) error {
 	if info.Database != "" && info.Database != s.Conn.Config().Database { // a relay of that slot is the original's
 		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("slot %q belongs to database %q, and slot names are unique across a server", name, info.Database),
-			HintText: "leave that database's relay running; run this again with a different --slot, and use that name for the clone's relay",
+			Fix: problem.Plain("leave that database's relay running; run this again with a different --slot, and use that name for the clone's relay"),
 		}
 	}
 	var users []slot.User
@@ -61,7 +61,7 @@ func refuseOriginal(ctx context.Context, s *command.Session) error {
 	if len(users) > 0 {
 		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("a relay of slot %q is connected: %s (PID %d). This database may be the original rather than the clone", name, users[0].Application, users[0].PID),
-			HintText: "check that --dsn points to the clone; if it does, stop that relay and run this again",
+			Fix: problem.Plain("check that --dsn points to the clone; if it does, stop that relay and run this again"),
 		}
 	}
 	return nil

@@ -23,7 +23,6 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/source/setup"
-	"github.com/walpost/walpost/slot/catalog"
 )
 
 // initFlags are those that only init has.
@@ -140,7 +139,7 @@ func runInit(a *command.App, cmd *cobra.Command, f initFlags) error {
 		Copy:      f.copy,
 		Original:  f.original,
 		OlderRows: olderRows(cfg, outbox),
-		Confirm:   func(warning *catalog.Error) error { return confirmWarning(a, warning) },
+		Confirm:   func(warning *problem.Error) error { return confirmWarning(a, warning) },
 		Relays:    f.relays,
 		Writers:   f.writers,
 		Deletes:   cfg.Retention.Published > 0,
@@ -194,7 +193,7 @@ func olderRows(cfg *config.Config, outbox *tables.Outbox) setup.OlderRows {
 }
 
 // confirmWarning prints a warning. On a terminal, it asks whether to go on.
-func confirmWarning(a *command.App, warning *catalog.Error) error {
+func confirmWarning(a *command.App, warning *problem.Error) error {
 	a.Warn(warning.Text, warning.Remedy())
 	if a.JSON() || !cli.IsTerminal(a.Stdin) || !cli.IsTerminal(a.Stderr) {
 		return nil
@@ -202,7 +201,7 @@ func confirmWarning(a *command.App, warning *catalog.Error) error {
 	if askToContinue(a.Stdin, a.Stderr) {
 		return nil
 	}
-	return &problem.Error{Code: cli.Decision, Text: "init was cancelled, and has created nothing", HintText: "follow the hint above, and run it again"}
+	return &problem.Error{Code: cli.Decision, Text: "init was cancelled, and has created nothing", Fix: problem.Plain("follow the hint above, and run it again")}
 }
 
 // askToContinue prompts on a terminal, and reports whether the answer is yes.

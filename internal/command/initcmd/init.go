@@ -224,7 +224,7 @@ func warnOfColumns(ctx context.Context, s *command.Session, tables []catalog.Tab
 	if info, err := s.Source.Inspect(ctx, s.Conn); err == nil {
 		s.WarnOfServer(s.Config, info)
 	}
-	if reused, ok := errors.AsType[*catalog.Error](s.Outbox.Reused(ctx, s.Conn, tables)); ok {
+	if reused, ok := catalog.Definite(s.Outbox.Reused(ctx, s.Conn, tables)); ok {
 		s.Warn(reused.Error(), reused.Remedy())
 	}
 	counted, err := s.Outbox.Counted(ctx, s.Conn, tables)
@@ -234,7 +234,7 @@ func warnOfColumns(ctx context.Context, s *command.Session, tables []catalog.Tab
 	}
 }
 
-func warnAll(a *command.App, warnings []*catalog.Error) {
+func warnAll(a *command.App, warnings []*problem.Error) {
 	for _, w := range warnings {
 		a.Warn(w.Text, w.Remedy())
 	}
@@ -284,7 +284,7 @@ func ProposeMapping(ctx context.Context, a *command.App, cfg *config.Config, tab
 	if cfg.File != "" {
 		save = "merge it into " + cfg.File
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrTable, Text: failure.Error(),
 		Fix: problem.Do("check the mapping that is proposed on standard output, %s, and run %q again", save, again),
 	}

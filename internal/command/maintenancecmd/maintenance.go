@@ -52,7 +52,7 @@ func Stop(ctx context.Context, a *command.App) error {
 	return operateInShares(ctx, a, op, func(ctx context.Context, s *command.Session) (string, error) {
 		stopped, err := checkpoint.StopMaintenance(ctx, s.Conn, s.Config.Postgres.Slot)
 		if err == nil && !stopped {
-			return "", &problem.Error{Code: cli.Findings, Err: errors.New("no maintenance window is open"), HintText: "check whether the window has expired, or was opened for another slot"}
+			return "", &problem.Error{Code: cli.Findings, Err: errors.New("no maintenance window is open"), Fix: problem.Plain("check whether the window has expired, or was opened for another slot")}
 		}
 		if err == nil {
 			err = relayKnows(ctx, s.Conn, s.Config)
@@ -103,7 +103,7 @@ func relayKnows(ctx context.Context, conn *pgx.Conn, cfg *config.Config) error {
 		case live == nil && waited > relayReads, waited > relayWait:
 			return &problem.Error{
 				Code: cli.Failure, Err: errors.New("the maintenance window is closed, but the relay may not have noticed because it cannot reach PostgreSQL"),
-				HintText: "restart the relay; otherwise it treats delays as expected until the window's planned end",
+				Fix: problem.Plain("restart the relay; otherwise it treats delays as expected until the window's planned end"),
 			}
 		}
 		if err := retry.Wait(ctx, 100*time.Millisecond); err != nil {

@@ -1,6 +1,7 @@
 package peekcmd
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 
 func TestRegistryOutageIsNoQuarantine(t *testing.T) {
 	t.Parallel()
-	got, err := new(peeking).waitsFor(t.Context(), &rows.Coming{Err: &event.Reject{Text: "401 Unauthorized", Passing: true}})
+	got, err := new(peeking).waitsFor(t.Context(), &rows.Coming{Err: &event.Reject{Err: errors.New("401 Unauthorized"), Passing: true}})
 	if err != nil || !strings.HasPrefix(got, "the schema registry: ") {
 		t.Errorf("got %q, %v", got, err)
 	}

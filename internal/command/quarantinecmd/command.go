@@ -11,10 +11,10 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/slot/catalog"
 )
 
 // New returns the command "walpost quarantine".
@@ -100,7 +100,7 @@ including the headers, stays the same.`
 }
 
 // printList prints the result of list. elsewhere are the quarantines of other slots that no relay empties.
-func printList(s *command.Session, summary checkpoint.QuarantineSummary, events []Event, elsewhere []*catalog.Error) error {
+func printList(s *command.Session, summary checkpoint.QuarantineSummary, events []Event, elsewhere []*problem.Error) error {
 	if s.JSON() {
 		return cli.WriteJSON(s.Stdout, struct {
 			Events int64   `json:"events"`

@@ -19,7 +19,6 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/sink"
-	"github.com/walpost/walpost/slot/catalog"
 )
 
 // The selection of quarantined events, and the commands that read them.
@@ -199,7 +198,7 @@ func headerLines(q *checkpoint.Quarantined) (lines []string) {
 }
 
 // warnOfStranded names the quarantines of other slots of these tables that no relay empties.
-func (r *Selected) warnOfStranded(ctx context.Context) (list []*catalog.Error) {
+func (r *Selected) warnOfStranded(ctx context.Context) (list []*problem.Error) {
 	selected, err := r.Outbox.Select(ctx, r.Conn)
 	if err == nil {
 		list, err = setup.Stranded(ctx, r.Conn, r.slot, selected.Tables)

@@ -206,7 +206,7 @@ func (r *Selected) refuseOverwrite(name string, t dedup.TopicInfo) error {
 	case t.Compacted:
 		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would overwrite any newer events of its key", name),
-			HintText: `add --overwrite if the key has no newer events; otherwise see "Replacing and discarding" in docs/quarantine.md`,
+			Fix: problem.Plain(`add --overwrite if the key has no newer events; otherwise see "Replacing and discarding" in docs/quarantine.md`),
 		}
 	case t.Hidden:
 		return command.CompactionUnknown(name, dedup.ErrHidden)

@@ -249,7 +249,7 @@ func (r *Selected) betweenTries(ctx context.Context, done string, change func(ch
 func beingTried(before string, n int64) error {
 	return &problem.Error{
 		Code: cli.Findings, Err: fmt.Errorf("%sthe relay is retrying %s, which may still reach Kafka", before, words.Plural(n, "event")),
-		HintText: "run the command again with a longer --wait: a retry finishes when Kafka accepts or refuses the events, or after quarantine.topic_missing_after if the cluster responds. If no relay is running, start one to determine whether Kafka has them",
+		Fix: problem.Plain("run the command again with a longer --wait: a retry finishes when Kafka accepts or refuses the events, or after quarantine.topic_missing_after if the cluster responds. If no relay is running, start one to determine whether Kafka has them"),
 	}
 }
 

@@ -1,7 +1,6 @@
 package recovercmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,11 +71,7 @@ func (a *Automatic) Attempt(ctx context.Context) error {
 	if _, postponed := errors.AsType[*Postponed](err); postponed || errors.Is(err, pg.ErrTwoPrimaries) {
 		return err
 	}
-	state := pg.SQLState(err)
-	if e, ok := errors.AsType[*catalog.Error](err); ok {
-		state = cmp.Or(e.SQLState, state)
-	}
-	switch {
+	switch state := catalog.SQLState(err); {
 	case pg.IsLocked(err), state == pgerrcode.LockNotAvailable, state == pgerrcode.QueryCanceled, errors.Is(err, catalog.ErrInUse): // as behind an open transaction
 		return &Postponed{health.SlotMissing, err}
 	case state == pgerrcode.TooManyConnections: // this wait is not announced, which frees a connection
@@ -139,7 +134,7 @@ func (r *recovering) refuseTwoPrimaries(ctx context.Context) error {
 	if older := pg.OlderPrimaries(ctx, r.given, r.Application); len(older) > 0 {
 		return &problem.Error{
 			Err: pg.ErrTwoPrimaries, Text: "a second primary is running at " + older[0].Address,
-			HintText: "save the outbox rows that exist only on the primary that applications no longer use, and stop that server",
+			Fix: problem.Plain("save the outbox rows that exist only on the primary that applications no longer use, and stop that server"),
 		}
 	}
 	return pg.NewHosts(r.given, r.Config.Postgres.Slot, r.Application).Locate(ctx)

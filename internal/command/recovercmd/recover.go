@@ -166,7 +166,7 @@ func (r *recovering) refuseUnreadable() error {
 	if hint := r.grants(); hint != "" && len(r.unread) < len(r.tables) {
 		r.Warn("the relay has no permission to read some outbox tables, so their gaps stay open", problem.Plain(hint))
 	} else if hint != "" {
-		return &problem.Error{Code: cli.Usage, Err: errors.New("the relay has no permission to read the outbox for the backfill, so the missing events would be published after newer ones"), HintText: hint}
+		return &problem.Error{Code: cli.Usage, Err: errors.New("the relay has no permission to read the outbox for the backfill, so the missing events would be published after newer ones"), Fix: problem.Plain(hint)}
 	}
 	return nil
 }

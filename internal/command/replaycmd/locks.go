@@ -46,7 +46,7 @@ func lockRun(ctx context.Context, conn *pgx.Conn, name string) error {
 		return pg.Describe(err)
 	}
 	if !ours {
-		e := &problem.Error{Code: cli.Failure, Err: fmt.Errorf("run %s is already in progress in another process", name), HintText: "wait for it, or stop it"}
+		e := &problem.Error{Code: cli.Failure, Err: fmt.Errorf("run %s is already in progress in another process", name), Fix: problem.Plain("wait for it, or stop it")}
 		if who, hint := pg.Holder(ctx, conn, lock); who != "" {
 			e.Err, e.Fix = fmt.Errorf("%w: %s", e.Err, who), problem.Plain(hint)
 		}

@@ -383,7 +383,7 @@ func (r *replaying) refused() error {
 		case i.Compacted:
 			return &problem.Error{
 				Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted: an old event would become the latest value of its key", name),
-				HintText: "publish to a new topic with --to-topic; before using --overwrite, see docs/operator-commands.md#replay",
+				Fix: problem.Plain("publish to a new topic with --to-topic; before using --overwrite, see docs/operator-commands.md#replay"),
 			}
 		case i.Unknown != nil:
 			return command.CompactionUnknown(name, i.Unknown)
@@ -422,12 +422,12 @@ func (r *replaying) alone(ctx context.Context, begun bool) error {
 	if begun {
 		return &problem.Error{
 			Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted, and a relay has started publishing to it: an old event may have overwritten a newer one", r.sel.Fills),
-			HintText: "stop the relay, run a new replay with --overwrite and without --to, then start the relay, so that the newest event of each key comes last",
+			Fix: problem.Plain("stop the relay, run a new replay with --overwrite and without --to, then start the relay, so that the newest event of each key comes last"),
 		}
 	}
 	return &problem.Error{
 		Code: cli.Decision, Err: fmt.Errorf("topic %s is compacted, and a relay publishes to it: an old event would overwrite a newer one published during the replay", r.sel.Fills),
-		HintText: "stop the relay during the replay, so that new events wait and are published last. --overwrite is safe only if no new events are written",
+		Fix: problem.Plain("stop the relay during the replay, so that new events wait and are published last. --overwrite is safe only if no new events are written"),
 	}
 }
 

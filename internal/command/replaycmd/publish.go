@@ -80,13 +80,13 @@ func (r *replaying) publish(ctx context.Context, name string) (string, error) {
 	}
 	const startOver = "replay the same selection without --resume; events that were already republished are sent again"
 	if errors.Is(err, errLost) {
-		return "", &problem.Error{Code: cli.Findings, Err: err, HintText: startOver}
+		return "", &problem.Error{Code: cli.Findings, Err: err, Fix: problem.Plain(startOver)}
 	}
 	if err == nil && state.Events < of {
 		return "", &problem.Error{
-			Code:     cli.Findings,
-			Err:      fmt.Errorf("only %d of %d events were republished: the other rows were deleted, updated or moved during the replay, for example by VACUUM FULL", state.Events, of),
-			HintText: startOver,
+			Code: cli.Findings,
+			Err:  fmt.Errorf("only %d of %d events were republished: the other rows were deleted, updated or moved during the replay, for example by VACUUM FULL", state.Events, of),
+			Fix:  problem.Plain(startOver),
 		}
 	}
 	if err == nil {

@@ -166,7 +166,7 @@ func (r *replaying) run(ctx context.Context) (err error) {
 	if err := r.Operate(ctx, op, r.publish); err != nil || r.plan.Cleaned == nil {
 		return cmp.Or(err, r.unreadError())
 	}
-	return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), HintText: "to recover those events, " + withoutRows}
+	return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the replay may lack events: %s", r.plan.Cleaned), Fix: problem.Plain("to recover those events, " + withoutRows)}
 }
 
 // unreadError returns an error if the replay leaves out a table.
@@ -176,7 +176,7 @@ func (r *replaying) unreadError() error {
 	}
 	return &problem.Error{
 		Code: cli.Findings, Err: errors.New("the replay does not include " + words.FirstNames(r.plan.Unread)),
-		HintText: "if you need those events, fix the tables, and select the events in a new replay",
+		Fix: problem.Plain("if you need those events, fix the tables, and select the events in a new replay"),
 	}
 }
 

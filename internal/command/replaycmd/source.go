@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
@@ -96,9 +97,9 @@ func (s *Source) Read(ctx context.Context, from Place, r Reader) error {
 		from = Place{}
 	}
 	if from.Table != "" {
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrTable, Text: "the run stopped in " + from.Table + ", which is no longer a readable outbox table",
-			HintText: "fix the table and resume again; or omit --resume, and select the events again",
+			Fix: problem.Plain("fix the table and resume again; or omit --resume, and select the events again"),
 		}
 	}
 	return nil
@@ -134,7 +135,7 @@ func (s *Source) table(ctx context.Context, def *catalog.Definition, from string
 	}
 	sel, err := s.Selection.rows(maker.Plan)
 	if err != nil {
-		return &catalog.Error{Kind: catalog.ErrTable, Text: def.String() + ": " + err.Error(), HintText: "select by topic or time"}
+		return &problem.Error{Kind: catalog.ErrTable, Text: def.String() + ": " + err.Error(), Fix: problem.Plain("select by topic or time")}
 	}
 	sel.Others = len(s.Tables) > 1
 	cursor, err := s.openCursor(ctx, def, sel, r.Progress)

@@ -98,7 +98,7 @@ func (r *slotRun) dropCursor(ctx context.Context) error {
 		return fmt.Sprintf("cursor %q is dropped", name), checkpoint.SkipWAL(ctx, r.Conn, name, 0, checkpoint.SkippedWAL{Dropped: true}, func() error {
 			tag, err := r.Conn.Exec(ctx, "delete from walpost.poll_cursor where source = $1 and epoch = $2", name, cursor.Epoch)
 			if pg.SQLState(err) == pgerrcode.InsufficientPrivilege {
-				return &problem.Error{Code: cli.Failure, Err: err, HintText: "run this as the owner of walpost's tables"}
+				return &problem.Error{Code: cli.Failure, Err: err, Fix: problem.Plain("run this as the owner of walpost's tables")}
 			}
 			if err == nil && tag.RowsAffected() == 0 {
 				return cursorInUse(name)
@@ -109,7 +109,7 @@ func (r *slotRun) dropCursor(ctx context.Context) error {
 }
 
 func cursorInUse(name string) error {
-	return &problem.Error{Code: cli.Failure, Err: fmt.Errorf("cursor %q is in use", name), HintText: "stop every relay of this cursor and run this again"}
+	return &problem.Error{Code: cli.Failure, Err: fmt.Errorf("cursor %q is in use", name), Fix: problem.Plain("stop every relay of this cursor and run this again")}
 }
 
 // awaitLeaseEnd returns the cursor once the lease of a killed relay has expired. It fails if a relay renews the lease.

@@ -18,7 +18,6 @@ import (
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/slot"
-	"github.com/walpost/walpost/slot/catalog"
 )
 
 // "walpost guard" watches retained WAL, and releases the slot where the configuration allows it.
@@ -45,7 +44,7 @@ func (r *slotRun) watch(ctx context.Context, once bool) error {
 		}
 		if once {
 			if err == nil && v.Stage >= guard.Urgent {
-				err = &catalog.Error{Text: diagnosis.WALText(r.info, &v), Fix: v.Hint(r.info)}
+				err = &problem.Error{Text: diagnosis.WALText(r.info, &v), Fix: v.Hint(r.info)}
 			}
 			if err != nil {
 				return &problem.Error{Code: cli.Findings, Err: err}
@@ -114,7 +113,7 @@ func (r *slotRun) stillHeld(ctx context.Context) error {
 	if p := now.RestartPinner; p != nil {
 		text, hint = text+"; "+diagnosis.Pinner(p), p.End()+"; then "+hint
 	}
-	return &problem.Error{Code: cli.Findings, Err: errors.New(text), HintText: hint}
+	return &problem.Error{Code: cli.Findings, Err: errors.New(text), Fix: problem.Plain(hint)}
 }
 
 // ReleaseForRelay releases the slot, unless another instance has just done that.

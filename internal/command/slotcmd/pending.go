@@ -97,7 +97,7 @@ func (r *slotRun) idle(ctx context.Context) (err error) {
 	}
 	return &problem.Error{
 		Code: cli.Failure, Err: fmt.Errorf("slot %q is in use: %s", r.info.Name, who),
-		HintText: "stop every relay of this slot and run this again; a running relay advances the slot automatically",
+		Fix: problem.Plain("stop every relay of this slot and run this again; a running relay advances the slot automatically"),
 	}
 }
 

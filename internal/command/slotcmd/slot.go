@@ -344,7 +344,7 @@ func (r *slotRun) acceptLoss(ctx context.Context, op *command.Operation) error {
 	}
 	return &problem.Error{
 		Code: cli.Decision, Err: errors.New(lost),
-		HintText: "nothing is lost while the slot is not moved: follow the stalled relay's hint, and for a renamed column, configure both names. For the last resort (--reason WHY), see docs/operator-commands.md#drain-and-drop",
+		Fix: problem.Plain("nothing is lost while the slot is not moved: follow the stalled relay's hint, and for a renamed column, configure both names. For the last resort (--reason WHY), see docs/operator-commands.md#drain-and-drop"),
 	}
 }
 

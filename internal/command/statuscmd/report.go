@@ -97,7 +97,7 @@ type reportStandby struct {
 }
 
 func newReportStandby(s *slot.OnStandby) reportStandby {
-	r := reportStandby{Address: s.Address, Usable: s.Usable, BehindBytes: s.Behind, Problem: words.NilIfEmpty(s.Text)}
+	r := reportStandby{Address: s.Address, Usable: s.Usable, BehindBytes: s.Behind, Problem: words.NilIfEmpty(s.Fault.Text)}
 	if s.Err != nil && !s.Refuses {
 		r.Problem = new("the standby does not respond: " + pg.Describe(s.Err).Text)
 	}

@@ -138,7 +138,7 @@ func planExit(p *takeover.Plan) error {
 					n++
 				}
 			}
-			return &problem.Error{Code: cli.Findings, Err: errors.New("the takeover is possible, with " + words.Plural(int64(n), "finding")), HintText: `see the lines that begin with "finding"`}
+			return &problem.Error{Code: cli.Findings, Err: errors.New("the takeover is possible, with " + words.Plural(int64(n), "finding")), Fix: problem.Plain(`see the lines that begin with "finding"`)}
 		}
 	}
 	return nil

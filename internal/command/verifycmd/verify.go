@@ -2,7 +2,6 @@ package verifycmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -41,7 +40,7 @@ func dayEnded(ctx context.Context, conn *pgx.Conn, end time.Time) error {
 	}
 	return &problem.Error{
 		Code: cli.Findings, Err: fmt.Errorf("a transaction from before %s is still open, and may add events to the day before", end.Format(time.DateOnly)),
-		HintText: "run this again when the transaction has finished; pg_stat_activity and pg_prepared_xacts show it",
+		Fix: problem.Plain("run this again when the transaction has finished; pg_stat_activity and pg_prepared_xacts show it"),
 	}
 }
 
@@ -174,7 +173,7 @@ func compareInSession(ctx context.Context, s *command.Session, f *Options, opt v
 // have been dropped since the snapshot.
 func snapshotCondition(ctx context.Context, s *command.Session, def *catalog.Definition) (string, error) {
 	condition, err := mapping.SnapshotCondition(ctx, s.Conn, s.Config, def)
-	if _, invalid := errors.AsType[*catalog.Error](err); invalid {
+	if _, invalid := catalog.Definite(err); invalid {
 		s.Warn(err.Error()+", so the rows that it excluded count as missing", problem.Do("before you replay, verify again with --from and a time after %q", walpost.Init))
 		return "", nil
 	}

@@ -82,7 +82,7 @@ func ParseTopic(text string) (t Template, _ *problem.Error) {
 		}
 		inner, after, closed := strings.Cut(rest, ">")
 		if !closed {
-			return nil, &problem.Error{Text: fmt.Sprintf("%q has no closing >", "<"+rest), HintText: TopicPlaceholders}
+			return nil, &problem.Error{Text: fmt.Sprintf("%q has no closing >", "<"+rest), Fix: problem.Plain(TopicPlaceholders)}
 		}
 		p, bad := parsePlaceholder(inner, fieldNames[:ID], TopicPlaceholders)
 		if bad != nil {
@@ -131,12 +131,12 @@ func parsePlaceholder(inner string, fields []string, hint string) (p Part, _ *pr
 	}
 	p.Field = Field(max(slices.Index(fields, name), 0))
 	if p.Field == Literal || p.Field == Header && p.Header == "" {
-		return p, &problem.Error{Text: fmt.Sprintf("unknown placeholder %q", "<"+inner+">"), HintText: hint}
+		return p, &problem.Error{Text: fmt.Sprintf("unknown placeholder %q", "<"+inner+">"), Fix: problem.Plain(hint)}
 	}
 	for _, word := range words[1:] {
 		f := slices.Index(filterNames, strings.TrimSpace(word))
 		if f < 0 {
-			return p, &problem.Error{Text: fmt.Sprintf("unknown filter %q", word), HintText: "filters are " + strings.Join(filterNames, ", ") + ", as in <aggregate_type|last|snake>"}
+			return p, &problem.Error{Text: fmt.Sprintf("unknown filter %q", word), Fix: problem.Plain("filters are " + strings.Join(filterNames, ", ") + ", as in <aggregate_type|last|snake>")}
 		}
 		p.Filters = append(p.Filters, Filter(f))
 	}

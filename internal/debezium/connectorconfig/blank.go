@@ -3,6 +3,8 @@ package connectorconfig
 import (
 	"regexp"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // blank is a place that a shell or a template fills in before Kafka Connect sees the file:
@@ -45,15 +47,15 @@ func (r *reading) fill(s *setting) (text string, err error) {
 			if s.secret {
 				found = masked
 			}
-			err = unrenderedError{&Error{Text: found + what, HintText: "pass the rendered file, or the connector's URL in Kafka Connect"}}
+			err = unrenderedError{&Error{Text: found + what, Fix: problem.Plain("pass the rendered file, or the connector's URL in Kafka Connect")}}
 		}
 		return found
 	})
 	for _, m := range filled.FindAllStringSubmatch(text, -1) {
 		if _, set := r.env[m[1]]; !set && err == nil && r.owns(s, m[1]) {
 			err = &Error{
-				Text:     "${" + m[1] + "} is a placeholder of the transform, but a shell, Docker Compose or Terraform substitutes it as a variable",
-				HintText: "use $${" + m[1] + "} for Docker Compose and Terraform, and \\${" + m[1] + "} where a shell replaces variables",
+				Text: "${" + m[1] + "} is a placeholder of the transform, but a shell, Docker Compose or Terraform substitutes it as a variable",
+				Fix:  problem.Plain("use $${" + m[1] + "} for Docker Compose and Terraform, and \\${" + m[1] + "} where a shell replaces variables"),
 			}
 		}
 	}

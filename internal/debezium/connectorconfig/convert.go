@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -62,8 +63,8 @@ func (s *Spec) unreadable() Errors {
 	for _, k := range s.unread {
 		if !k.secret {
 			errs = append(errs, &Error{
-				Text:     fmt.Sprintf("%s: %s: cannot resolve the reference, and the converted file needs its value", k.origin, k.key),
-				HintText: "run this command where the variable or file is available, or set the variable manually",
+				Text: fmt.Sprintf("%s: %s: cannot resolve the reference, and the converted file needs its value", k.origin, k.key),
+				Fix:  problem.Plain("run this command where the variable or file is available, or set the variable manually"),
 			})
 		}
 	}

@@ -71,8 +71,8 @@ func TestExamples(t *testing.T) {
 				if e.Difference != "" {
 					fmt.Fprintf(&b, "  difference: %s\n", e.Difference)
 				}
-				if e.HintText != "" {
-					fmt.Fprintf(&b, "  hint: %s\n", e.HintText)
+				if e.Hint.String() != "" {
+					fmt.Fprintf(&b, "  hint: %s\n", e.Hint.String())
 				}
 			}
 			if strings.Contains(b.String(), "hunter2") {

@@ -1,11 +1,13 @@
 package connectorconfig
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/router"
 )
@@ -79,7 +81,7 @@ func (r *reading) noteStorage(s *setting) {
 func (r *reading) enter(s *setting, rule *rule, v verdict) {
 	r.report.Entries = append(r.report.Entries, Entry{
 		Key: s.written, Value: s.show(), Origin: s.origin, Set: s.set,
-		Decision: v.decision, Severity: v.severity, Does: v.does, Difference: v.difference, HintText: v.hint, Variable: v.variable, near: v.near,
+		Decision: v.decision, Severity: v.severity, Does: v.does, Difference: v.difference, Hint: problem.Plain(v.hint), Variable: v.variable, near: v.near,
 	})
 	if s.unresolved != nil {
 		r.report.Unresolved++
@@ -103,8 +105,8 @@ func (r *reading) enter(s *setting, rule *rule, v verdict) {
 func (r *reading) revise(s *setting, v verdict) {
 	for i := range r.report.Entries {
 		if e := &r.report.Entries[i]; e.Key == s.written && e.Origin == s.origin {
-			e.Decision, e.Severity, e.Does, e.Difference, e.HintText, e.Variable, e.near = v.decision, v.severity, v.does, v.difference, v.hint, v.variable, v.near
-			e.fix = v.fix
+			e.Decision, e.Severity, e.Does, e.Difference, e.Variable, e.near = v.decision, v.severity, v.does, v.difference, v.variable, v.near
+			e.Hint = cmp.Or(v.fix, problem.Plain(v.hint))
 		}
 	}
 }

@@ -106,7 +106,7 @@ resource "aws_mskconnect_connector" "sink" {
 			}
 		}
 		for _, e := range report.Entries {
-			if e.Set && e.NeedsAttention() && e.HintText != existingPublicationHint { // every connector gets that one
+			if e.Set && e.NeedsAttention() && e.Hint.String() != existingPublicationHint { // every connector gets that one
 				named = append(named, e.Key)
 			}
 		}

@@ -1,6 +1,9 @@
 package connectorconfig
 
-import "github.com/walpost/walpost/internal/config"
+import (
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/config"
+)
 
 // A connector's file is configuration, and its faults are told in the same way.
 type (
@@ -17,7 +20,7 @@ type unsetVariableError struct {
 }
 
 func unsetVariable(text, variable string) error {
-	return &unsetVariableError{&Error{Text: text, HintText: "set " + variable + " where walpost runs"}, variable}
+	return &unsetVariableError{&Error{Text: text, Fix: problem.Plain("set " + variable + " where walpost runs")}, variable}
 }
 
 func (e *unsetVariableError) Error() string { return e.cause.Error() }

@@ -48,7 +48,7 @@ func TestEveryRefusalHasAHint(t *testing.T) {
 			_, report, err := readMap(t, map[string]string{key: value})
 			if errs, ok := errors.AsType[Errors](err); ok {
 				for _, e := range errs {
-					if e.HintText == "" {
+					if e.Hint() == "" {
 						t.Errorf("%s=%s: no hint for %v", key, value, e)
 					}
 				}
@@ -59,7 +59,7 @@ func TestEveryRefusalHasAHint(t *testing.T) {
 				continue
 			}
 			for _, e := range report.Entries {
-				if e.HintText == "" && e.Severity == SeverityDiffers {
+				if e.Hint.String() == "" && e.Severity == SeverityDiffers {
 					t.Errorf("%s=%s: no hint for %s: %s", key, value, e.Key, e.Does)
 				}
 			}

@@ -38,7 +38,7 @@ func (x *expander) expand(value string) (string, error) {
 // text reads up to one of the characters of stop, which it leaves in rest.
 func (x *expander) text(s, stop string, depth int) (text, rest string, err error) {
 	if x.steps++; depth > maxExpansion || x.steps > maxSteps {
-		return "", "", &Error{Text: "its expressions contain a circular reference", HintText: "use a literal value"}
+		return "", "", &Error{Text: "its expressions contain a circular reference", Fix: problem.Plain("use a literal value")}
 	}
 	var b strings.Builder
 	for s != "" {
@@ -63,7 +63,7 @@ func (x *expander) text(s, stop string, depth int) (text, rest string, err error
 			s = s[1:]
 		}
 		if b.Len() > maxExpanded {
-			return "", "", &Error{Text: "it expands to more than 64 KiB", HintText: "use a literal value"}
+			return "", "", &Error{Text: "it expands to more than 64 KiB", Fix: problem.Plain("use a literal value")}
 		}
 	}
 	return b.String(), "", nil
@@ -93,11 +93,11 @@ func (x *expander) reference(s string, depth int) (value, rest string, err error
 		rest = after
 	}
 	if !strings.HasPrefix(rest, "}") {
-		return "", "", &Error{Text: "unclosed ${", HintText: "add the closing }, or use $${ for a literal ${"}
+		return "", "", &Error{Text: "unclosed ${", Fix: problem.Plain("add the closing }, or use $${ for a literal ${")}
 	}
 	rest = rest[1:]
 	if strings.Contains(name, "::") {
-		return "", "", &Error{Text: "its expression needs a secret key handler, which walpost does not support", HintText: "use ${NAME} and set the variable"}
+		return "", "", &Error{Text: "its expression needs a secret key handler, which walpost does not support", Fix: problem.Plain("use ${NAME} and set the variable")}
 	}
 	if v, ok := x.lookup(name); ok {
 		x.secret = x.secret || isSecretName(name)
@@ -107,7 +107,7 @@ func (x *expander) reference(s string, depth int) (value, rest string, err error
 	if !hasDefault {
 		unset := unsetVariable(fmt.Sprintf("${%s}: neither a variable nor a key of that name is set", name), environmentName(name))
 		if x.named {
-			return "", "", &Error{Text: unset.Error(), HintText: problem.Hint(unset) + "; if this is a placeholder of the transform, use $${" + name + "}"}
+			return "", "", &Error{Text: unset.Error(), Fix: problem.Plain(problem.Hint(unset) + "; if this is a placeholder of the transform, use $${" + name + "}")}
 		}
 		return "", "", unset
 	}
@@ -128,7 +128,7 @@ func skipBraces(s string) (string, error) {
 			depth--
 		}
 	}
-	return "", &Error{Text: "unclosed ${", HintText: "add the closing }"}
+	return "", &Error{Text: "unclosed ${", Fix: problem.Plain("add the closing }")}
 }
 
 // plainName has nothing but letters, digits and _.

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // finder collects connectors from documents.
@@ -60,7 +62,7 @@ func (f *finder) content() (content, error) {
 }
 
 func (f *finder) fail(line int, what, hint string) {
-	f.errs = append(f.errs, &Error{Text: place(f.name, pair{line: line}) + ": " + what, HintText: hint})
+	f.errs = append(f.errs, &Error{Text: place(f.name, pair{line: line}) + ": " + what, Fix: problem.Plain(hint)})
 }
 
 // document finds the connectors in a document. If it is the only document of its

@@ -298,7 +298,7 @@ func TestBlanks(t *testing.T) {
 		"database.port": "set DB_PORT where walpost runs", replacement: "set SERVICE", "database.dbname": "the rendered file, or the connector's URL",
 		"database.user": "set DB_USER", "database.hostname": "the connector's URL",
 	} {
-		if e := entry(t, report, key); e.Severity != SeverityNote || !strings.Contains(e.HintText, hint) {
+		if e := entry(t, report, key); e.Severity != SeverityNote || !strings.Contains(e.Hint.String(), hint) {
 			t.Errorf("%s: got %+v, want %q", key, e, hint)
 		}
 	}
@@ -315,7 +315,7 @@ func TestRemarks(t *testing.T) {
 	t.Parallel()
 	_, report, _ := readMap(t, map[string]string{"connector.class": base["connector.class"] + "  # of Debezium", "database.port": "5432 # usual", "database.password": "a # b"})
 	for _, key := range []string{"connector.class", "database.port"} {
-		if e := entry(t, report, key); e.Severity != SeverityRefused || !strings.Contains(e.HintText, "line of its own") {
+		if e := entry(t, report, key); e.Severity != SeverityRefused || !strings.Contains(e.Hint.String(), "line of its own") {
 			t.Errorf("%s: got %+v", key, e)
 		}
 	}
@@ -389,7 +389,7 @@ func TestSecurityOfKafkaConnect(t *testing.T) {
 			t.Fatal(texts(err))
 		}
 		for key, want := range map[string]string{"spec.tls": "--kafka-tls and --kafka-tls-ca-file", "spec.authentication": hint} {
-			if e := entry(t, report, key); !e.NeedsAttention() || !strings.Contains(e.HintText, want) {
+			if e := entry(t, report, key); !e.NeedsAttention() || !strings.Contains(e.Hint.String(), want) {
 				t.Errorf("%s: got %+v, want %s", kind, e, want)
 			}
 		}

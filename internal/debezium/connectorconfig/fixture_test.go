@@ -107,7 +107,7 @@ func texts(err error) string {
 		return "not of the package: " + err.Error()
 	}
 	for _, e := range list {
-		b.WriteString(e.Text + "\n  " + e.HintText + "\n")
+		b.WriteString(e.Text + "\n  " + e.Hint() + "\n")
 	}
 	return b.String()
 }

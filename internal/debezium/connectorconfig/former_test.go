@@ -61,7 +61,7 @@ func TestOldNamesSinceDebezium2(t *testing.T) {
 			t.Fatal(name, texts(err))
 		}
 		e := entry(t, report, test.key)
-		if e.Decision != Ignored || e.near != test.near || !strings.Contains(e.Does+e.HintText, test.text) {
+		if e.Decision != Ignored || e.near != test.near || !strings.Contains(e.Does+e.Hint.String(), test.text) {
 			t.Errorf("%s: got %+v", name, e)
 		}
 	}

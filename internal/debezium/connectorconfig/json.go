@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"unicode/utf8"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 const jsonHint = `a connector is {"name": …, "config": {key: value, …}} or the map of keys and values alone`
@@ -34,7 +36,7 @@ func readJSON(name string, data []byte) (*node, error) {
 		return nil, err
 	}
 	if _, err := r.dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, &Error{Text: fmt.Sprintf("%s:%d: unexpected text after the object", r.name, r.line()), HintText: "put one connector in one file"}
+		return nil, &Error{Text: fmt.Sprintf("%s:%d: unexpected text after the object", r.name, r.line()), Fix: problem.Plain("put one connector in one file")}
 	}
 	return n, nil
 }
@@ -48,14 +50,14 @@ func (r *jsonReader) line() int {
 // whole document does.
 func (r *jsonReader) syntax(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return &Error{Text: fmt.Sprintf("%s:%d: unexpected end of file inside the object", r.name, r.line()), HintText: "check for a truncated file or a missing }"}
+		return &Error{Text: fmt.Sprintf("%s:%d: unexpected end of file inside the object", r.name, r.line()), Fix: problem.Plain("check for a truncated file or a missing }")}
 	}
 	line := r.line()
 	var whole json.RawMessage
 	if s, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(r.data, &whole)); ok {
 		line, err = 1+bytes.Count(r.data[:min(max(s.Offset-1, 0), int64(len(r.data)))], []byte("\n")), s
 	}
-	return &Error{Text: fmt.Sprintf("%s:%d: not valid JSON: %v", r.name, line, err), HintText: jsonFaults}
+	return &Error{Text: fmt.Sprintf("%s:%d: not valid JSON: %v", r.name, line, err), Fix: problem.Plain(jsonFaults)}
 }
 
 // value reads the next value, with all that is in it.
@@ -64,7 +66,7 @@ func (r *jsonReader) value(depth, keyBytes int) (*node, error) {
 		return nil, expandsTooFar(r.name, r.line())
 	}
 	if depth > maxDepth {
-		return nil, &Error{Text: fmt.Sprintf("%s:%d: nested too deeply", r.name, r.line()), HintText: jsonHint}
+		return nil, &Error{Text: fmt.Sprintf("%s:%d: nested too deeply", r.name, r.line()), Fix: problem.Plain(jsonHint)}
 	}
 	t, err := r.dec.Token()
 	if err != nil {

@@ -38,11 +38,11 @@ func testDecisions(t *testing.T, rows []decided, more ...func(*Options)) {
 			if e.Decision != row.decision || e.Severity != row.severity {
 				t.Errorf("got %s, %s, want %s, %s: %s", e.Decision, e.Severity, row.decision, row.severity, e.Does)
 			}
-			if all := e.Does + "; " + e.Difference + "; " + e.HintText; !strings.Contains(all, row.text) {
+			if all := e.Does + "; " + e.Difference + "; " + e.Hint.String(); !strings.Contains(all, row.text) {
 				t.Errorf("got %q, want %q in it", all, row.text)
 			}
-			if e.Decision == Refused && (err == nil || e.HintText == "") {
-				t.Errorf("refused with error %v and hint %q", err, e.HintText)
+			if e.Decision == Refused && (err == nil || e.Hint.String() == "") {
+				t.Errorf("refused with error %v and hint %q", err, e.Hint.String())
 			}
 			if e.Severity == SeverityRefused != (e.Decision == Refused) {
 				t.Errorf("decision %s and severity %s", e.Decision, e.Severity)
@@ -367,7 +367,7 @@ func TestPredicateIsReadLater(t *testing.T) {
 	if err != nil {
 		t.Fatal(texts(err))
 	}
-	if e := entry(t, report, "predicates.p.pattern"); e.Severity != SeverityNote || e.HintText != "set DB where walpost runs" {
+	if e := entry(t, report, "predicates.p.pattern"); e.Severity != SeverityNote || e.Hint.String() != "set DB where walpost runs" {
 		t.Errorf("got %+v", e)
 	}
 	if e := entry(t, report, "snapshot.mode"); e.Severity != SeverityDiffers {

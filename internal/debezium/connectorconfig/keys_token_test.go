@@ -127,7 +127,7 @@ func TestTokenLogins(t *testing.T) {
 			var shown strings.Builder
 			must.OK(t, Convert(&shown, spec, "c.properties"))
 			for _, e := range report.Entries {
-				shown.WriteString(e.Value + e.Does + e.HintText)
+				shown.WriteString(e.Value + e.Does + e.Hint.String())
 			}
 			if strings.Contains(shown.String(), secret) || !strings.Contains(shown.String(), "mechanism: \"OAUTHBEARER\"") {
 				t.Errorf("convert and explain show:\n%s", &shown)
@@ -170,7 +170,7 @@ func TestAWSConnectionFactory(t *testing.T) {
 	if got.Token != (config.DatabaseToken{Source: "aws", AWSRegion: "eu-west-1"}) || !strings.Contains(got.DSN, "sslmode=verify-full") {
 		t.Errorf("got %+v", got)
 	}
-	if e := entry(t, report, factoryKey); !strings.Contains(e.HintText, "PGSSLROOTCERT") {
+	if e := entry(t, report, factoryKey); !strings.Contains(e.Hint.String(), "PGSSLROOTCERT") {
 		t.Errorf("got %+v", e)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"regexp"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 var (
@@ -26,7 +28,7 @@ func readStatements(name string, data []byte) (content, error) {
 		line := func(i int) int { return 1 + bytes.Count(text[:i], []byte("\n")) }
 		m := head.FindSubmatchIndex(text[at[0]:])
 		if m == nil {
-			return content{}, &Error{Text: place(name, pair{line: line(at[0])}) + ": not a statement that creates a connector", HintText: statementHint}
+			return content{}, &Error{Text: place(name, pair{line: line(at[0])}) + ": not a statement that creates a connector", Fix: problem.Plain(statementHint)}
 		}
 		c := candidate{name: strings.Trim(string(text[at[0]+m[2]:at[0]+m[3]]), "`\"")}
 		c.pairs = []pair{{key: "name", value: c.name, line: line(at[0])}}
@@ -47,7 +49,7 @@ func readStatements(name string, data []byte) (content, error) {
 				value, i, ok = literalAt(text, after)
 			}
 			if !ok {
-				return content{}, &Error{Text: place(name, pair{line: line(min(begin, len(text)))}) + ": expected 'key' = 'value'", HintText: statementHint}
+				return content{}, &Error{Text: place(name, pair{line: line(min(begin, len(text)))}) + ": expected 'key' = 'value'", Fix: problem.Plain(statementHint)}
 			}
 			c.pairs = append(c.pairs, pair{key: key, value: value, line: line(begin)})
 		}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"regexp"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 var (
@@ -29,7 +31,7 @@ func readHashtable(name string, data []byte) (content, error) {
 			}
 			m := hashtableItem.FindSubmatch(rest)
 			if m == nil {
-				return content{}, &Error{Text: place(name, pair{line: line}) + ": expected a key and a value", HintText: `use "key" = "value", one per line`}
+				return content{}, &Error{Text: place(name, pair{line: line}) + ": expected a key and a value", Fix: problem.Plain(`use "key" = "value", one per line`)}
 			}
 			at += len(m[0])
 			line += bytes.Count(m[0], []byte("\n"))

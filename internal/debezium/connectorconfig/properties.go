@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 const propertiesHint = `use key=value, and double any backslash in a value`
@@ -138,7 +140,7 @@ func (r *propertiesReader) pair(text []rune, line int) (pair, error) {
 }
 
 func (r *propertiesReader) malformed(line int) error {
-	return &Error{Text: fmt.Sprintf("%s:%d: \\u is not followed by four hexadecimal digits", r.name, line), HintText: propertiesHint}
+	return &Error{Text: fmt.Sprintf("%s:%d: \\u is not followed by four hexadecimal digits", r.name, line), Fix: problem.Plain(propertiesHint)}
 }
 
 // unescape undoes Java's escapes, which count in UTF-16.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // reference is Kafka Connect's ${provider:path:key}, as its ConfigTransformer
@@ -73,7 +75,7 @@ func (r *resolver) one(provider, path, key string) (string, error) {
 	switch class {
 	case providerEnv:
 		if path != "" {
-			return "", &Error{Text: "${env:…} accepts only a variable name", HintText: "use ${env:NAME}"}
+			return "", &Error{Text: "${env:…} accepts only a variable name", Fix: problem.Plain("use ${env:NAME}")}
 		}
 		v, ok := r.env[key]
 		if !ok {
@@ -92,7 +94,7 @@ func (r *resolver) one(provider, path, key string) (string, error) {
 	}
 	if class == "" && likeVariable.MatchString(provider) {
 		return "", &Error{
-			Text: "Kafka Connect does not substitute variables with a default value", HintText: "use ${env:" + provider + "}; if it is a config provider, pass the worker's file with --worker",
+			Text: "Kafka Connect does not substitute variables with a default value", Fix: problem.Plain("use ${env:" + provider + "}; if it is a config provider, pass the worker's file with --worker"),
 		}
 	}
 	what := fmt.Sprintf("unknown config provider %q", provider)
@@ -112,13 +114,13 @@ var separators = regexp.MustCompile(`[^A-Z0-9]+`)
 func (r *resolver) fromFile(path, key string) (string, error) {
 	if path == "" {
 		return "", &Error{
-			Text:     "the reference specifies no key in the file",
-			HintText: "use ${file:path:key}, because Kafka Connect requires the key; for a file that contains only the value, use ${dir:folder:name}",
+			Text: "the reference specifies no key in the file",
+			Fix:  problem.Plain("use ${file:path:key}, because Kafka Connect requires the key; for a file that contains only the value, use ${dir:folder:name}"),
 		}
 	}
 	data, err := r.readFile(path)
 	if err != nil {
-		return "", &Error{Text: err.Error(), HintText: "make the file readable where walpost runs"}
+		return "", &Error{Text: err.Error(), Fix: problem.Plain("make the file readable where walpost runs")}
 	}
 	// This provider reads UTF-8, other than Connect itself.
 	pairs, err := readProperties(path, data, false)
@@ -130,16 +132,16 @@ func (r *resolver) fromFile(path, key string) (string, error) {
 			return pairs[i].value, nil
 		}
 	}
-	return "", &Error{Text: fmt.Sprintf("%s has no key %q", path, key), HintText: "add the key to the file, or refer to an existing key"}
+	return "", &Error{Text: fmt.Sprintf("%s has no key %q", path, key), Fix: problem.Plain("add the key to the file, or refer to an existing key")}
 }
 
 func (r *resolver) fromDirectory(path, key string) (string, error) {
 	if key == "" || strings.ContainsAny(key, `/\`) || key == ".." || key == "." {
-		return "", &Error{Text: fmt.Sprintf("%q is not the name of a file in a directory", key), HintText: "use ${dir:path:name}"}
+		return "", &Error{Text: fmt.Sprintf("%q is not the name of a file in a directory", key), Fix: problem.Plain("use ${dir:path:name}")}
 	}
 	data, err := r.readFile(strings.TrimSuffix(path, "/") + "/" + key)
 	if err != nil {
-		return "", &Error{Text: err.Error(), HintText: "make the file readable where walpost runs"}
+		return "", &Error{Text: err.Error(), Fix: problem.Plain("make the file readable where walpost runs")}
 	}
 	return string(data), nil
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Options of Read. A file, Properties, or both are needed.
@@ -73,7 +75,7 @@ func Read(opt Options) (*Spec, *Report, error) {
 		return nil, nil, err
 	}
 	if n := opt.ApicurioVersion; n != 0 && n != 2 && n != 3 {
-		return nil, nil, &Error{Text: fmt.Sprintf("debezium.apicurio_version: version %d is not supported", n), HintText: "use 2 or 3"}
+		return nil, nil, &Error{Text: fmt.Sprintf("debezium.apicurio_version: version %d is not supported", n), Fix: problem.Plain("use 2 or 3")}
 	}
 	if opt.PropertiesName == "" {
 		opt.PropertiesName = "debezium.properties"

@@ -317,7 +317,7 @@ func TestSecretsAreMasked(t *testing.T) {
 	}
 	_, report, err := readMap(t, keys, func(o *Options) { o.Environ = []string{"THE_PASSWORD=" + secret} })
 	for _, e := range report.Entries {
-		if strings.Contains(e.Key+e.Value+e.Does+e.Difference+e.HintText, secret) {
+		if strings.Contains(e.Key+e.Value+e.Does+e.Difference+e.Hint.String(), secret) {
 			t.Errorf("a secret in %+v", e)
 		}
 	}
@@ -378,7 +378,7 @@ func TestMisspeltKeyIsTheFirstNote(t *testing.T) {
 		t.Fatal(texts(err))
 	}
 	sorted := report.Sorted()
-	if first := sorted[0]; first.Key != "tabel.include.list" || first.Severity != SeverityNote || first.HintText != `did you mean "table.include.list"?` {
+	if first := sorted[0]; first.Key != "tabel.include.list" || first.Severity != SeverityNote || first.Hint.String() != `did you mean "table.include.list"?` {
 		t.Errorf("got %+v", first)
 	}
 }

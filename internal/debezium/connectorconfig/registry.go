@@ -55,8 +55,8 @@ func (s *Spec) UnstableKeys() *problem.Error {
 	}
 	return &problem.Error{
 		Text: "the keys contain a schema id that can change, as at a restart; an aggregate's events then move to another partition and can be read out of order",
-		HintText: "to avoid that, use StringConverter for the keys, or set the key converter's " + settings +
-			"; either can change the keys once, so check that the consumers can read them and have caught up",
+		Fix: problem.Plain("to avoid that, use StringConverter for the keys, or set the key converter's " + settings +
+			"; either can change the keys once, so check that the consumers can read them and have caught up"),
 	}
 }
 
@@ -64,7 +64,7 @@ func (s *Spec) UnstableKeys() *problem.Error {
 func (r *reading) noteUnstableKeys() {
 	if warning := r.spec.UnstableKeys(); warning != nil {
 		derived := &setting{written: "key.converter", value: short(delegate(r.spec.Key)), origin: "its options"}
-		r.enter(derived, nil, advised(warning.Text, "", warning.HintText))
+		r.enter(derived, nil, advised(warning.Text, "", warning.Hint()))
 	}
 }
 

@@ -34,29 +34,25 @@ func (s Severity) rank() int {
 
 // Entry is what the report says about one key.
 type Entry struct {
-	Key        string   `json:"key"`
-	Value      string   `json:"value"` // masked if it is a secret
-	Origin     string   `json:"origin"`
-	Set        bool     `json:"set"` // false: Debezium's default
-	Decision   Decision `json:"decision"`
-	Severity   Severity `json:"severity"`
-	Does       string   `json:"does"`                 // what walpost does with it, or why it refuses
-	Difference string   `json:"difference,omitempty"` // from Debezium
-	HintText   string   `json:"hint,omitempty"`       // what to do about it
-	// Variable is the environment variable that HintText says to set, if that is all it says.
+	Key        string          `json:"key"`
+	Value      string          `json:"value"` // masked if it is a secret
+	Origin     string          `json:"origin"`
+	Set        bool            `json:"set"` // false: Debezium's default
+	Decision   Decision        `json:"decision"`
+	Severity   Severity        `json:"severity"`
+	Does       string          `json:"does"`                 // what walpost does with it, or why it refuses
+	Difference string          `json:"difference,omitempty"` // from Debezium
+	Hint       *problem.Remedy `json:"hint,omitempty"`       // what to do about it
+	// Variable is the environment variable that Hint says to set, if that is all it says.
 	Variable string `json:"-"`
 
 	near bool // it looks like a misspelt key
-	fix  *problem.Remedy
 }
-
-// Remedy returns HintText with its commands as values.
-func (e *Entry) Remedy() *problem.Remedy { return cmp.Or(e.fix, problem.Plain(e.HintText)) }
 
 // NeedsAttention says that the user should read the entry: walpost does not run with
 // it, differs, or there is something to do.
 func (e *Entry) NeedsAttention() bool {
-	return e.Severity == SeverityRefused || e.Severity == SeverityDiffers || e.Severity == SeverityNote && e.HintText != ""
+	return e.Severity == SeverityRefused || e.Severity == SeverityDiffers || e.Severity == SeverityNote && e.Hint != nil
 }
 
 // Report says for every key of the files, and for the defaults that matter,
@@ -126,7 +122,7 @@ func (r *Report) refusals() Errors {
 		if !e.Set {
 			place = r.file + ": "
 		}
-		errs = append(errs, &Error{Text: place + e.Key + ": " + e.Does, HintText: e.HintText})
+		errs = append(errs, &Error{Text: place + e.Key + ": " + e.Does, Fix: e.Hint})
 	}
 	return errs.Capped()
 }

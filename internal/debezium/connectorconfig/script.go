@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"regexp"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // maxObjects bounds how often a brace is looked at.
@@ -91,7 +93,7 @@ func readText(name string, parts []pair) (content, error) {
 		}
 	}
 	if len(all) == 0 {
-		return content{}, &Error{Text: name + ": the connector in it is not valid JSON", HintText: jsonFaults}
+		return content{}, &Error{Text: name + ": the connector in it is not valid JSON", Fix: problem.Plain(jsonFaults)}
 	}
 	f := newFinder(name)
 	for _, n := range all {

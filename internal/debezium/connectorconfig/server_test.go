@@ -134,7 +134,7 @@ func TestServerKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := entry(t, report, test.key)
-		if all := e.Does + "; " + e.HintText; e.Severity != test.severity || !strings.Contains(all, test.text) {
+		if all := e.Does + "; " + e.Hint.String(); e.Severity != test.severity || !strings.Contains(all, test.text) {
 			t.Errorf("%s=%s: got %+v, want %s, %q", test.key, test.value, e, test.severity, test.text)
 		}
 	}
@@ -179,7 +179,7 @@ func TestVariablesThatAreNotSet(t *testing.T) {
 		"debezium.transforms.outbox.route.by.field": "set COLUMN where walpost runs; if this is a placeholder of the transform, use $${COLUMN}",
 	} {
 		list := entriesOf(report, key)
-		if got := list[len(list)-1].HintText; got != want {
+		if got := list[len(list)-1].Hint.String(); got != want {
 			t.Errorf("%s: got %q, want %q", key, got, want)
 		}
 	}

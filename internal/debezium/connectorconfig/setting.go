@@ -77,7 +77,7 @@ func (r *reading) load() error {
 	pairs, extra := own.connector, mapPairs(r.opt.Properties)
 	r.partial = pairs == nil && own.worker == nil
 	if r.partial && len(extra) == 0 {
-		return &Error{Text: "no connector configuration is specified", HintText: "pass the connector's configuration file"}
+		return &Error{Text: "no connector configuration is specified", Fix: problem.Plain("pass the connector's configuration file")}
 	}
 	r.server = isServer(pairs) || isServer(extra)
 	pairs = r.inForce(pairs)
@@ -88,7 +88,7 @@ func (r *reading) load() error {
 		return err
 	}
 	if len(pairs) == 0 && own.worker != nil {
-		return &Error{Text: r.opt.Config + ": this file configures a worker, not a connector", HintText: "pass it with --worker, in addition to the connector's file"}
+		return &Error{Text: r.opt.Config + ": this file configures a worker, not a connector", Fix: problem.Plain("pass it with --worker, in addition to the connector's file")}
 	}
 	r.resolver = &resolver{env: r.env, readFile: r.opt.ReadFile, providers: providers}
 	for _, layer := range []struct {
@@ -133,7 +133,7 @@ func (r *reading) readWorkerFile() ([]pair, error) {
 	c, err := r.content(r.opt.Worker, r.opt.WorkerData)
 	switch {
 	case isServer(c.connector):
-		return nil, &Error{Text: r.opt.Worker + ": this file configures Debezium Server, not a Connect worker", HintText: "pass it as the connector's file"}
+		return nil, &Error{Text: r.opt.Worker + ": this file configures Debezium Server, not a Connect worker", Fix: problem.Plain("pass it as the connector's file")}
 	case c.worker != nil, slices.ContainsFunc(c.connector, func(p pair) bool { return p.strimzi }):
 		return c.worker, nil
 	}
@@ -157,7 +157,7 @@ func (r *reading) content(name string, data []byte) (content, error) {
 	if data == nil {
 		var err error
 		if data, err = r.opt.ReadFile(name); err != nil {
-			return content{}, &Error{Text: err.Error(), HintText: "check the file's path and permissions"}
+			return content{}, &Error{Text: err.Error(), Fix: problem.Plain("check the file's path and permissions")}
 		}
 	}
 	c, err := readContent(name, data)
@@ -225,7 +225,7 @@ func (r *reading) resolveAll() error {
 			s.unresolved = err
 			continue
 		}
-		errs = append(errs, &Error{Text: fmt.Sprintf("%s: %s: %v", s.origin, s.written, err), HintText: problem.HintOr(err, "")})
+		errs = append(errs, &Error{Text: fmt.Sprintf("%s: %s: %v", s.origin, s.written, err), Fix: problem.Plain(problem.HintOr(err, ""))})
 	}
 	if len(errs) > 0 {
 		return errs

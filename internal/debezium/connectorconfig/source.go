@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/smallfile"
 )
 
@@ -44,14 +45,14 @@ type content struct {
 // connectors, the result still has the worker's settings.
 func readContent(name string, data []byte) (content, error) {
 	if len(data) > maxFile {
-		return content{}, &Error{Text: name + ": larger than 1 MiB", HintText: "pass a file that contains only the connector's configuration"}
+		return content{}, &Error{Text: name + ": larger than 1 MiB", Fix: problem.Plain("pass a file that contains only the connector's configuration")}
 	}
 	text := bytes.TrimSpace(data)
 	ext := strings.ToLower(path.Ext(name))
 	isYAML := ext == ".yaml" || ext == ".yml" || ext != ".properties" && ext != ".json" && firstKey.Match(text)
 	switch {
 	case len(text) == 0:
-		return content{}, &Error{Text: name + ": the file is empty", HintText: jsonHint}
+		return content{}, &Error{Text: name + ": the file is empty", Fix: problem.Plain(jsonHint)}
 	case isTerraform(text):
 		return readTerraform(name, data)
 	case text[0] != '{' && !isYAML && ext != ".properties" && !json.Valid(text) && inText(text):
@@ -108,7 +109,7 @@ func readContent(name string, data []byte) (content, error) {
 }
 
 func notUTF8(place string) error {
-	return &Error{Text: place + ": not UTF-8", HintText: "save the file as UTF-8"}
+	return &Error{Text: place + ": not UTF-8", Fix: problem.Plain("save the file as UTF-8")}
 }
 
 // firstKey is how YAML begins, behind comments: with ---, a list, or a key and a colon. Properties have
@@ -168,8 +169,8 @@ func one(name string, all []candidate) ([]pair, error) {
 		}
 		if len(routers) > 1 {
 			return nil, &Error{
-				Text:     fmt.Sprintf("%s: %d connectors with an outbox router: %s", name, len(routers), strings.Join(names, ", ")),
-				HintText: "put the intended connector in a separate file; each connector needs its own slot and walpost instance",
+				Text: fmt.Sprintf("%s: %d connectors with an outbox router: %s", name, len(routers), strings.Join(names, ", ")),
+				Fix:  problem.Plain("put the intended connector in a separate file; each connector needs its own slot and walpost instance"),
 			}
 		}
 		if len(routers) == 1 {
@@ -177,7 +178,7 @@ func one(name string, all []candidate) ([]pair, error) {
 		}
 	}
 	if len(all) == 0 {
-		return nil, &Error{Text: name + ": no connector found in the file", HintText: jsonHint}
+		return nil, &Error{Text: name + ": no connector found in the file", Fix: problem.Plain(jsonHint)}
 	}
 	return all[0].pairs, all[0].fault
 }

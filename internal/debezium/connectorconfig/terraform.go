@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 var (
@@ -94,7 +96,7 @@ func (t *terraform) settings(at int) (pairs []pair, err error) {
 	rest := t.text[at:]
 	expression := strings.TrimSpace(t.text[at:expressionEnd(t.text, at)])
 	fault := func(what, hint string) error {
-		return &Error{Text: place(t.name, pair{line: t.line(at)}) + ": " + what, HintText: hint}
+		return &Error{Text: place(t.name, pair{line: t.line(at)}) + ": " + what, Fix: problem.Plain(hint)}
 	}
 	if m := localName.FindStringSubmatch(expression); m != nil && t.maps < maxMaps {
 		if found := t.local(m[1]); found > 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -33,7 +34,7 @@ func (r *Report) NoteTraceColumn() {
 		r.Entries = append(r.Entries, Entry{
 			Key: "records.trace_column", Origin: "default", Decision: Ignored, Severity: SeverityNote,
 			Does: "a column " + config.UsualTraceColumn + " produces no tracing headers", Difference: debeziumTraces,
-			HintText: "if the outbox has that column, set records.trace_column to " + config.UsualTraceColumn,
+			Hint: problem.Plain("if the outbox has that column, set records.trace_column to " + config.UsualTraceColumn),
 		})
 	}
 }

@@ -294,7 +294,7 @@ func (r *reading) reshaped() bool {
 
 // refuseOption refuses the option below prefix that err names, or else the class in typ.
 func (r *reading) refuseOption(err error, prefix string, typ *setting) {
-	fault := &transform.Error{Text: err.Error(), HintText: problem.HintOr(err, "")}
+	fault := &transform.Error{Err: problem.New(err.Error(), problem.HintOr(err, ""))}
 	_ = errors.As(err, &fault)
-	r.verdicts[cmp.Or(r.connector.byKey[prefix+fault.Option], typ)] = refused(fault.Text, fault.HintText)
+	r.verdicts[cmp.Or(r.connector.byKey[prefix+fault.Option], typ)] = refused(fault.Error(), problem.Hint(fault))
 }

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // DefaultVersion is the version of Debezium that is reproduced where none is
@@ -77,13 +79,13 @@ func parseVersion(text string) (version, error) {
 	const hint = "specify the Debezium version to reproduce: 1.9, or 2.0 to 3.8, such as \"3.6\""
 	m := versionText.FindStringSubmatch(text)
 	if m == nil {
-		return version{}, &Error{Text: fmt.Sprintf("debezium.version: %q is not a version", text), HintText: hint}
+		return version{}, &Error{Text: fmt.Sprintf("debezium.version: %q is not a version", text), Fix: problem.Plain(hint)}
 	}
 	major, _ := strconv.Atoi(m[1])
 	minor, _ := strconv.Atoi(m[2])
 	v := version{major, minor, m[3]}
 	if !v.atLeast(1, 9) || v.atLeast(3, 9) {
-		return version{}, &Error{Text: fmt.Sprintf("debezium.version: version %s is not supported", v), HintText: hint}
+		return version{}, &Error{Text: fmt.Sprintf("debezium.version: version %s is not supported", v), Fix: problem.Plain(hint)}
 	}
 	return v, nil
 }

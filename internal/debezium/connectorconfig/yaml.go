@@ -14,6 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 )
 
@@ -47,7 +48,7 @@ func readYAML(name string, data []byte) ([]*node, error) {
 				place, what = name+":"+m[1], ": "+m[2]
 			}
 			hint := cmp.Or(config.TabHint(err, data), "check indentation and quotes; render a Helm template first with helm template")
-			return nil, &Error{Text: place + ": not valid YAML" + what, HintText: hint}
+			return nil, &Error{Text: place + ": not valid YAML" + what, Fix: problem.Plain(hint)}
 		}
 		n, err := r.node(document.Content[0], 0, 0)
 		if err != nil {
@@ -87,8 +88,8 @@ func scalars(data []byte, want func([]byte) bool) []pair {
 
 func expandsTooFar(name string, line int) error {
 	return &Error{
-		Text:     fmt.Sprintf("%s:%d: aliases or nested keys expand to more than %d MiB", name, line, maxTreeBytes>>20),
-		HintText: "pass a file that contains only the connector's configuration",
+		Text: fmt.Sprintf("%s:%d: aliases or nested keys expand to more than %d MiB", name, line, maxTreeBytes>>20),
+		Fix:  problem.Plain("pass a file that contains only the connector's configuration"),
 	}
 }
 
@@ -100,7 +101,7 @@ type yamlReader struct {
 
 func (r *yamlReader) node(y *yaml.Node, depth, keyBytes int) (*node, error) {
 	if r.count++; depth > maxDepth || r.count > maxNodes {
-		return nil, &Error{Text: fmt.Sprintf("%s:%d: nested too deeply", r.name, y.Line), HintText: "use key: value, one per line"}
+		return nil, &Error{Text: fmt.Sprintf("%s:%d: nested too deeply", r.name, y.Line), Fix: problem.Plain("use key: value, one per line")}
 	}
 	if r.bytes += keyBytes + len(y.Value); r.bytes > maxTreeBytes {
 		return nil, expandsTooFar(r.name, y.Line)

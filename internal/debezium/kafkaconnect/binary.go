@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
@@ -14,8 +15,8 @@ type byteArray struct{}
 func (byteArray) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {
 	if s != nil && s.Type != Bytes {
 		return dst, false, &Error{
-			Converter: simpleName(ClassByteArray), HintText: hintBytes,
-			Problem: "invalid schema type for ByteArrayConverter: " + s.Type.javaName(),
+			Converter: simpleName(ClassByteArray),
+			Err:       problem.New("invalid schema type for ByteArrayConverter: "+s.Type.javaName(), hintBytes),
 		}
 	}
 	if !v.Valid {
@@ -23,8 +24,8 @@ func (byteArray) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {
 	}
 	if class := javaClass(s, v); class != byteBufferClass && class != byteArrayClass {
 		return dst, false, &Error{
-			Converter: simpleName(ClassByteArray), HintText: hintBytes,
-			Problem: "not compatible with objects of type " + class,
+			Converter: simpleName(ClassByteArray),
+			Err:       problem.New("not compatible with objects of type "+class, hintBytes),
 		}
 	}
 	return append(dst, v.Bytes...), false, nil
@@ -66,8 +67,7 @@ func newBinary(class string, role Role, options map[string]string, o Options) (C
 	}
 	if delegate == ClassSimpleHeader {
 		return nil, &OptionError{
-			Role: role, Name: delegateType, Value: delegate, Err: errors.New("not a converter of keys and values"),
-			HintText: "use " + ClassString + " or " + ClassJSON,
+			Role: role, Name: delegateType, Value: delegate, Err: problem.WithHint(errors.New("not a converter of keys and values"), "use "+ClassString+" or "+ClassJSON),
 		}
 	}
 	own := map[string]string{}
@@ -139,12 +139,12 @@ func (c binary) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error) {
 	if c.delegate != nil {
 		return c.delegate.Convert(dst, s, v)
 	}
-	problem := "a string requires a delegate.converter.type"
+	text := "a string requires a delegate.converter.type"
 	if s != nil {
-		problem = "a value of type " + s.Type.javaName() + " requires a delegate.converter.type"
+		text = "a value of type " + s.Type.javaName() + " requires a delegate.converter.type"
 		if s.Type == Bytes {
-			problem = "a value of class " + javaClass(s, v) + " requires a delegate.converter.type"
+			text = "a value of class " + javaClass(s, v) + " requires a delegate.converter.type"
 		}
 	}
-	return dst, false, &Error{Converter: c.name, Problem: problem, HintText: hintBytes}
+	return dst, false, &Error{Converter: c.name, Err: problem.New(text, hintBytes)}
 }

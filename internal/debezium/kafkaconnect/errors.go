@@ -3,7 +3,7 @@ package kafkaconnect
 // Error is a value that a converter cannot make bytes of.
 type Error struct {
 	Converter string // its simple class name
-	Problem   string
+	Err       error  // what is wrong, with its remedy
 	// Refused says that Debezium would have published something, which is not
 	// the same in two runs; otherwise its task would have failed.
 	Refused bool
@@ -12,14 +12,13 @@ type Error struct {
 	Passing bool
 	// SchemaRefused says that a registry has refused the value's subject or schema.
 	SchemaRefused bool
-	HintText      string
 }
 
 // Error names the converter and the problem.
-func (e *Error) Error() string { return e.Converter + ": " + e.Problem }
+func (e *Error) Error() string { return e.Converter + ": " + e.Err.Error() }
 
-// Hint says in one line what to do.
-func (e *Error) Hint() string { return e.HintText }
+// Unwrap returns what is wrong.
+func (e *Error) Unwrap() error { return e.Err }
 
 // HintMisfit is the hint for an expanded payload that does not fit its inferred schema.
 const HintMisfit = "replace the payload with an object in whose arrays each member has one type, such as 10.0 beside 9.99; " +

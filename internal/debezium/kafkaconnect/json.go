@@ -6,6 +6,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // maxDepth of nested objects and arrays that Jackson writes.
@@ -41,8 +43,7 @@ func newJSON(role Role, options map[string]string, w writer) (Converter, error) 
 	if size, ok := options["schemas.cache.size"]; ok {
 		if _, err := strconv.ParseInt(strings.TrimSpace(size), 10, 32); err != nil {
 			return nil, &OptionError{
-				Role: role, Name: "schemas.cache.size", Value: size, Err: errors.New("not a whole number"),
-				HintText: "remove it: it does not change the output",
+				Role: role, Name: "schemas.cache.size", Value: size, Err: problem.WithHint(errors.New("not a whole number"), "remove it: it does not change the output"),
 			}
 		}
 	}
@@ -54,8 +55,7 @@ func newJSON(role Role, options map[string]string, w writer) (Converter, error) 
 	default:
 		if ok {
 			return nil, &OptionError{
-				Role: role, Name: "decimal.format", Value: format, Err: errors.New("neither BASE64 nor NUMERIC"),
-				HintText: "use BASE64 or NUMERIC",
+				Role: role, Name: "decimal.format", Value: format, Err: problem.WithHint(errors.New("neither BASE64 nor NUMERIC"), "use BASE64 or NUMERIC"),
 			}
 		}
 	}
@@ -98,8 +98,8 @@ func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v *Value, depth int) (
 	}
 	if v.Text && s.Type != String {
 		return dst, &Error{
-			Converter: c.w.name, HintText: HintMisfit,
-			Problem: "invalid type for " + s.Type.javaName() + ": class java.lang.String",
+			Converter: c.w.name,
+			Err:       problem.New("invalid type for "+s.Type.javaName()+": class java.lang.String", HintMisfit),
 		}
 	}
 	switch s.Type {
@@ -126,7 +126,7 @@ func (c *jsonConverter) appendJSON(dst []byte, s *Schema, v *Value, depth int) (
 		}
 	case Array, Map, Struct:
 		if depth >= maxDepth {
-			return dst, &Error{Converter: c.w.name, Problem: "more than 1000 levels of nesting", HintText: hintDepth}
+			return dst, &Error{Converter: c.w.name, Err: problem.New("more than 1000 levels of nesting", hintDepth)}
 		}
 		switch s.Type {
 		case Array:
@@ -149,8 +149,8 @@ func (c *jsonConverter) appendNull(dst []byte, s *Schema, depth int) ([]byte, er
 		return append(dst, "null"...), nil
 	}
 	return dst, &Error{
-		Converter: c.w.name, HintText: hintNull,
-		Problem: "null value for field that is required and has no default value",
+		Converter: c.w.name,
+		Err:       problem.New("null value for field that is required and has no default value", hintNull),
 	}
 }
 

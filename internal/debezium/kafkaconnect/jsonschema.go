@@ -1,6 +1,10 @@
 package kafkaconnect
 
-import "strconv"
+import (
+	"strconv"
+
+	"github.com/walpost/walpost/internal/base/problem"
+)
 
 // schemaText is a schema as JsonConverter prints it in front of a value.
 type schemaText struct {
@@ -37,13 +41,13 @@ var jsonTypes = [...]string{
 // that is empty, inside depth objects and arrays. Only mixed elements have none.
 func (c *jsonConverter) appendSchema(dst []byte, s *Schema, field string, depth int, mixed bool) ([]byte, error) {
 	if depth >= maxDepth {
-		return dst, &Error{Converter: c.w.name, Problem: "more than 1000 levels of nesting in the schema", HintText: hintDepth}
+		return dst, &Error{Converter: c.w.name, Err: problem.New("more than 1000 levels of nesting in the schema", hintDepth)}
 	}
 	if s == nil && mixed {
 		return append(dst, "null"...), nil
 	}
 	if s == nil || s.Type < Int8 || s.Type > Struct {
-		return dst, &Error{Converter: c.w.name, Problem: "could not translate a schema of an unknown type", HintText: hintIdentity}
+		return dst, &Error{Converter: c.w.name, Err: problem.New("could not translate a schema of an unknown type", hintIdentity)}
 	}
 	dst = append(dst, `{"type":"`...)
 	dst = append(dst, jsonTypes[s.Type]...)

@@ -4,6 +4,8 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Names of the logical types whose Java objects are not those of their Type.
@@ -65,7 +67,7 @@ func (w *writer) appendDecimal(dst []byte, s *Schema, v Value) ([]byte, error) {
 	text, _ := s.Parameter(scaleParameter)
 	scale, err := strconv.Atoi(text)
 	if err != nil {
-		return dst, &Error{Converter: w.name, Problem: "Decimal without a scale", HintText: hintDate}
+		return dst, &Error{Converter: w.name, Err: problem.New("Decimal without a scale", hintDate)}
 	}
 	n := TwosComplement(v.Bytes)
 	if n.Sign() < 0 {

@@ -3,6 +3,8 @@ package kafkaconnect
 import (
 	bits "encoding/binary"
 	"math"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // The converters of one primitive type each.
@@ -28,8 +30,7 @@ func (c primitive) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, error)
 	date := s != nil && (s.Name == NameDate || s.Name == NameTime || s.Name == NameTimestamp) // an object of another class
 	if s == nil || s.Type != c.of || v.Text || date {
 		return dst, false, &Error{
-			Converter: c.name, Problem: "it accepts " + c.of.javaName() + " only",
-			HintText: "choose a column of that type, or " + ClassString + " or " + ClassJSON,
+			Converter: c.name, Err: problem.New("it accepts "+c.of.javaName()+" only", "choose a column of that type, or "+ClassString+" or "+ClassJSON),
 		}
 	}
 	switch c.of {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // DefaultJavaVersion is the Java of Debezium's own container images.
@@ -84,11 +86,10 @@ func Classes() []string {
 
 // OptionError is a converter's configuration that cannot be honoured.
 type OptionError struct {
-	Role     Role
-	Name     string // of the option; empty when it is the class
-	Value    string
-	Err      error
-	HintText string
+	Role  Role
+	Name  string // of the option; empty when it is the class
+	Value string
+	Err   error
 }
 
 // Error names the option, its value and what is wrong with it.
@@ -103,9 +104,6 @@ func (e *OptionError) Error() string {
 // Unwrap returns what is wrong.
 func (e *OptionError) Unwrap() error { return e.Err }
 
-// Hint says in one line what to do.
-func (e *OptionError) Hint() string { return e.HintText }
-
 // ErrUnknownClass is in the error of New for a class it does not know.
 var ErrUnknownClass = errors.New("converter is not supported")
 
@@ -118,8 +116,8 @@ func New(class string, role Role, options map[string]string, o Options) (Convert
 	}
 	if w.java < 8 {
 		return nil, &OptionError{
-			Role: role, Value: class, Err: fmt.Errorf("java version %d does not exist", o.JavaVersion),
-			HintText: "specify the major Java version that runs Debezium, such as 17 or 21",
+			Role: role, Value: class, Err: problem.WithHint(fmt.Errorf("java version %d does not exist", o.JavaVersion),
+				"specify the major Java version that runs Debezium, such as 17 or 21"),
 		}
 	}
 	switch class {
@@ -132,8 +130,8 @@ func New(class string, role Role, options map[string]string, o Options) (Convert
 	case ClassSimpleHeader:
 		if role != RoleHeader {
 			return nil, &OptionError{
-				Role: role, Value: class, Err: errors.New("this class converts headers only; Connect refuses it here"),
-				HintText: "use " + ClassString + " or " + ClassJSON + " for keys and values",
+				Role: role, Value: class, Err: problem.WithHint(errors.New("this class converts headers only; Connect refuses it here"),
+					"use "+ClassString+" or "+ClassJSON+" for keys and values"),
 			}
 		}
 		w.name = simpleName(ClassSimpleHeader)
@@ -149,7 +147,7 @@ func New(class string, role Role, options map[string]string, o Options) (Convert
 			return c, err
 		}
 	}
-	return nil, &OptionError{Role: role, Value: class, Err: ErrUnknownClass, HintText: unknownHint(class)}
+	return nil, &OptionError{Role: role, Value: class, Err: problem.WithHint(ErrUnknownClass, unknownHint(class))}
 }
 
 func unknownHint(class string) string {
@@ -183,7 +181,6 @@ func boolean(role Role, options map[string]string, name string, standard bool) (
 		return false, nil
 	}
 	return false, &OptionError{
-		Role: role, Name: name, Value: text, Err: errors.New("neither true nor false; Connect does not start with it"),
-		HintText: "use true or false",
+		Role: role, Name: name, Value: text, Err: problem.WithHint(errors.New("neither true nor false; Connect does not start with it"), "use true or false"),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -42,8 +43,8 @@ func TestNewRefuses(t *testing.T) {
 				t.Fatalf("got %v, want %s", err, test.want)
 			}
 			var option *OptionError
-			if !errors.As(err, &option) || !strings.Contains(option.Hint(), test.hint) {
-				t.Errorf("hint %q has no %q", option.Hint(), test.hint)
+			if !errors.As(err, &option) || !strings.Contains(problem.Hint(option), test.hint) {
+				t.Errorf("hint %q has no %q", problem.Hint(option), test.hint)
 			}
 		})
 	}

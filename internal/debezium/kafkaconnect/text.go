@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // writer writes the text of Java objects for one converter.
@@ -22,8 +24,7 @@ func newString(role Role, options map[string]string, w writer) (Converter, error
 	w.name = simpleName(ClassString)
 	if text, ok := options[encodingOption]; ok && !isUTF8(text) {
 		return nil, &OptionError{
-			Role: role, Name: encodingOption, Value: text, Err: errors.New("only UTF-8 is supported"),
-			HintText: "remove it, or write UTF-8",
+			Role: role, Name: encodingOption, Value: text, Err: problem.WithHint(errors.New("only UTF-8 is supported"), "remove it, or write UTF-8"),
 		}
 	}
 	return &stringConverter{w}, nil
@@ -67,8 +68,8 @@ func (w *writer) appendJava(dst []byte, s *Schema, v Value, array bool) ([]byte,
 		return w.appendDecimal(dst, s, v)
 	case NameDate, NameTime, NameTimestamp:
 		return dst, &Error{
-			Converter: w.name, Refused: true, HintText: hintDate,
-			Problem: "prints " + s.Name + " in the time zone of Debezium's JVM",
+			Converter: w.name, Refused: true,
+			Err: problem.New("prints "+s.Name+" in the time zone of Debezium's JVM", hintDate),
 		}
 	}
 	switch s.Type {
@@ -77,8 +78,8 @@ func (w *writer) appendJava(dst []byte, s *Schema, v Value, array bool) ([]byte,
 	case Bytes:
 		if array || s.Name == bitsName {
 			return dst, &Error{
-				Converter: w.name, Refused: true, HintText: hintIdentity,
-				Problem: "prints the memory address of a byte array, as in [B@1b2c3d",
+				Converter: w.name, Refused: true,
+				Err: problem.New("prints the memory address of a byte array, as in [B@1b2c3d", hintIdentity),
 			}
 		}
 		n := int64(len(v.Bytes))
@@ -163,7 +164,7 @@ func (w *writer) appendScalar(dst []byte, s *Schema, v Value) ([]byte, error) {
 	case Float64:
 		return w.appendDouble(dst, v.Float), nil
 	}
-	return dst, &Error{Converter: w.name, Problem: "value of an unknown type", HintText: hintIdentity}
+	return dst, &Error{Converter: w.name, Err: problem.New("value of an unknown type", hintIdentity)}
 }
 
 // appendText appends a string as Java encodes it in UTF-8: with a question mark

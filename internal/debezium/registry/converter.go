@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
@@ -513,34 +514,35 @@ func (c *converter) subject(known *schema) (subject, error) {
 	return at, nil
 }
 
-func (c *converter) fail(problem, hint string) error {
-	return &kafkaconnect.Error{Converter: c.class, Problem: problem, HintText: hint}
+func (c *converter) fail(text, hint string) error {
+	return &kafkaconnect.Error{Converter: c.class, Err: problem.New(text, hint)}
 }
 
-func (c *converter) refuse(problem, hint string) error {
-	return &kafkaconnect.Error{Converter: c.class, Problem: problem, Refused: true, HintText: hint}
+func (c *converter) refuse(text, hint string) error {
+	return &kafkaconnect.Error{Converter: c.class, Err: problem.New(text, hint), Refused: true}
 }
 
 // answer tells a registry that refuses from one that is not there.
 func (c *converter) answer(at subject, err error) error {
-	e := &kafkaconnect.Error{Converter: c.class, Problem: "schema of " + at.name + ": " + err.Error()}
+	cause := &problem.Error{Text: "schema of " + at.name + ": " + err.Error()}
+	e := &kafkaconnect.Error{Converter: c.class, Err: cause}
 	var refusal *refusal
 	var rule *ruleError
 	switch {
 	case errors.As(err, &rule):
-		e.Refused, e.HintText = true, ruleHint
+		e.Refused, cause.Fix = true, problem.Plain(ruleHint)
 	case !errors.As(err, &refusal):
-		e.Passing, e.HintText = true, "check that the schema registry is running and reachable; walpost retries automatically"
+		e.Passing, cause.Fix = true, problem.Plain("check that the schema registry is running and reachable; walpost retries automatically")
 	case refusal.outage:
 		e.Passing = true
-		e.Problem += fmt.Sprintf(" (HTTP %d)", refusal.status)
-		e.HintText = "check the schema registry's credentials and address, and any proxy before it; walpost retries automatically, but reads changed options only at startup"
+		cause.Text += fmt.Sprintf(" (HTTP %d)", refusal.status)
+		cause.Fix = problem.Plain("check the schema registry's credentials and address, and any proxy before it; walpost retries automatically, but reads changed options only at startup")
 	case refusal.status == 404:
-		e.HintText = "register the schema, or switch automatic registration on"
+		cause.Fix = problem.Plain("register the schema, or switch automatic registration on")
 	case refusal.status == 403:
-		e.HintText = "give walpost's account access to this subject"
+		cause.Fix = problem.Plain("give walpost's account access to this subject")
 	default:
-		e.HintText = "check why the registry rejected the schema; the usual cause is its compatibility rule"
+		cause.Fix = problem.Plain("check why the registry rejected the schema; the usual cause is its compatibility rule")
 	}
 	e.SchemaRefused = refusal != nil && !refusal.outage
 	return e

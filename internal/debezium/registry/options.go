@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -140,7 +141,7 @@ type reader struct {
 
 func (r *reader) fail(name, value string, err error, hint string) {
 	if r.err == nil {
-		r.err = &kafkaconnect.OptionError{Role: r.role, Name: name, Value: value, Err: err, HintText: hint}
+		r.err = &kafkaconnect.OptionError{Role: r.role, Name: name, Value: value, Err: problem.WithHint(err, hint)}
 	}
 }
 

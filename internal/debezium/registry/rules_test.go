@@ -90,10 +90,10 @@ func outcome(c *converter) string {
 		return "unexpected: " + err.Error()
 	case e.Passing:
 		return "retried"
-	case e.Refused && strings.Contains(e.Problem, `rule "pii"`):
+	case e.Refused && strings.Contains(e.Err.Error(), `rule "pii"`):
 		return "refused"
 	}
-	return e.Problem
+	return e.Err.Error()
 }
 
 const (

@@ -64,7 +64,7 @@ func TestEnvelopeByVersion(t *testing.T) {
 	} {
 		rec, err := b.insert([]string{firstID, row.topic, "k", "T", row.text, row.version})
 		if row.want == "" {
-			if r := reject(t, err); r.Column != "payload" || !strings.Contains(r.Text, "does not match") {
+			if r := reject(t, err); r.Column != "payload" || !strings.Contains(r.Err.Error(), "does not match") {
 				t.Errorf("got %+v", r)
 			}
 			continue
@@ -160,7 +160,7 @@ func TestCatalogIsNewer(t *testing.T) {
 	// A composite is a type that Debezium leaves out.
 	table.Columns[5].TypeOID, table.Columns[5].Type.OID, table.Columns[5].Type.Kind, table.Columns[5].Type.Name = 16400, 16400, 'c', "address"
 	_, err = r.Compile(rel, table)
-	if got := reject(t, err); got.Column != "note" || !strings.Contains(got.Text, "excludes columns of type address") {
+	if got := reject(t, err); got.Column != "note" || !strings.Contains(got.Err.Error(), "excludes columns of type address") {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -56,8 +56,8 @@ func (f *fields) info(at int) (column.Info, error) {
 		if c.TypeOID >= firstUserOID {
 			return info, &event.Reject{
 				Table: f.name, Column: c.Name,
-				Text:     fmt.Sprintf("the rows use a former type of the column (OID %d) that is not in the catalog", c.TypeOID),
-				HintText: "restore the column's previous type until these rows are published, or publish them with Debezium",
+				Err: problem.New(fmt.Sprintf("the rows use a former type of the column (OID %d) that is not in the catalog", c.TypeOID),
+					"restore the column's previous type until these rows are published, or publish them with Debezium"),
 			}
 		}
 		// The default is one of the new type.
@@ -117,7 +117,7 @@ func (f *fields) find(at int) (int, bool, error) {
 	}
 	c, err := column.New(info, f.router.opt.Modes)
 	if err != nil {
-		return 0, false, &event.Reject{Table: f.name, Column: name, Text: err.Error(), HintText: problem.HintOr(err, "choose another mode for the type, or another column")}
+		return 0, false, &event.Reject{Table: f.name, Column: name, Err: problem.New(err.Error(), problem.HintOr(err, "choose another mode for the type, or another column"))}
 	}
 	if c == nil {
 		f.omits[name] = info.Type.Name
@@ -139,19 +139,19 @@ func (f *fields) need(name, option string) (int, error) {
 func (f *fields) missing(name, option string) error {
 	if typ, omitted := f.omits[name]; omitted {
 		return &event.Reject{
-			Table: f.name, Column: name, Text: "Debezium excludes columns of type " + typ + ", so the router does not find it",
-			HintText: "choose another column in " + option + ", or set include.unknown.datatypes",
+			Table: f.name, Column: name, Err: problem.New("Debezium excludes columns of type "+typ+", so the router does not find it",
+				"choose another column in "+option+", or set include.unknown.datatypes"),
 		}
 	}
 	if f.hides[name] {
 		return &event.Reject{
-			Table: f.name, Column: name, Text: "the connector's column lists exclude it, so the router does not find it",
-			HintText: "change column.include.list or column.exclude.list to keep the column that " + option + " names",
+			Table: f.name, Column: name, Err: problem.New("the connector's column lists exclude it, so the router does not find it",
+				"change column.include.list or column.exclude.list to keep the column that "+option+" names"),
 		}
 	}
 	return &event.Reject{
-		Table: f.name, Column: name, Text: "the column does not exist",
-		HintText: "correct " + option + ", or remove the table from table.include.list; the table has " + f.columns(),
+		Table: f.name, Column: name, Err: problem.New("the column does not exist",
+			"correct "+option+", or remove the table from table.include.list; the table has "+f.columns()),
 	}
 }
 

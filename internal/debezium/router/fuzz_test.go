@@ -85,7 +85,7 @@ func FuzzRecord(f *testing.F) {
 		made, err := b.plan.Record(c, &b.rec)
 		if err != nil {
 			r := reject(t, err)
-			if r.Table != "db.outbox" || r.Text == "" || strings.Contains(r.Text, "a bug in walpost") {
+			if r.Table != "db.outbox" || r.Err.Error() == "" || strings.Contains(r.Err.Error(), "a bug in walpost") {
 				t.Fatalf("%+v", r)
 			}
 			return

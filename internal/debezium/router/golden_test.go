@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/column"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/router"
@@ -362,8 +363,8 @@ func reject(t *testing.T, err error) *event.Reject {
 	if !ok {
 		t.Fatalf("got %v, want a reject", err)
 	}
-	if r.HintText == "" || r.Table == "" {
-		t.Errorf("%v: hint %q", r, r.HintText)
+	if problem.Hint(r) == "" || r.Table == "" {
+		t.Errorf("%v: hint %q", r, problem.Hint(r))
 	}
 	return r
 }

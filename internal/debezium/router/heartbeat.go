@@ -68,7 +68,7 @@ func (r *Router) Heartbeat(now time.Time, rec *sink.Record) error {
 	}
 	err := r.heartbeat.record(now, rec)
 	if passing(err) {
-		return &event.Reject{Table: "(heartbeat)", Text: err.Error(), HintText: problem.HintOr(err, ""), Passing: true}
+		return &event.Reject{Table: "(heartbeat)", Err: problem.New(err.Error(), problem.HintOr(err, "")), Passing: true}
 	}
 	return err
 }

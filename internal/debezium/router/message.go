@@ -125,7 +125,7 @@ func (m *messages) failed(c *decoder.Change, err error) error {
 }
 
 func (m *messages) reject(c *decoder.Change, text, hint string) *event.Reject {
-	r := &event.Reject{Table: "(logical message " + strconv.Quote(c.Message.Prefix) + ")", LSN: c.Message.LSN, Text: text, HintText: hint}
+	r := &event.Reject{Table: "(logical message " + strconv.Quote(c.Message.Prefix) + ")", LSN: c.Message.LSN, Err: problem.New(text, hint)}
 	if c.Transaction != nil {
 		r.LSN = c.Transaction.CommitLSN
 	}

@@ -26,7 +26,7 @@ func TestBug(t *testing.T) {
 	o.Value = broken{}
 	b := setup(t, o, usual)
 	_, err := b.insert(usualRow())
-	if r := reject(t, err); r.EventID != usualRow()[0] || r.Passing || !strings.Contains(r.Text, "index out of range") {
+	if r := reject(t, err); r.EventID != usualRow()[0] || r.Passing || !strings.Contains(r.Err.Error(), "index out of range") {
 		t.Errorf("got %+v", r)
 	}
 	if _, key, ok := b.plan.Place(b.change(decoder.KindInsert, nil, usualRow())); !ok || string(key) != usualRow()[2] || b.plan.Unsure() != nil {

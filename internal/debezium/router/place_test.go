@@ -57,7 +57,7 @@ func TestPlaceOfABrokenRow(t *testing.T) {
 type away struct{}
 
 func (away) Convert(dst []byte, _ *kafkaconnect.Schema, _ kafkaconnect.Value) ([]byte, bool, error) {
-	return dst, false, &kafkaconnect.Error{Converter: "AvroConverter", Problem: "no answer", Passing: true}
+	return dst, false, &kafkaconnect.Error{Converter: "AvroConverter", Err: errors.New("no answer"), Passing: true}
 }
 func (away) Check(*kafkaconnect.Schema) error { return nil }
 func (away) SchemaID() codec.SchemaID         { return codec.SchemaID{} }

@@ -103,7 +103,7 @@ func (r *Router) Compile(rel *decoder.Relation, t Table) (*Plan, error) {
 	p.trace = slices.IndexFunc(rel.Columns, func(c decoder.Column) bool { return c.Name == r.opt.TraceColumn })
 	p.compileFront(t)
 	if p.fronts[0].fate == Spoiled {
-		return nil, &event.Reject{Table: p.table, Text: "a transform changes its rows: " + transform.Spoils, HintText: transform.Unspoil}
+		return nil, &event.Reject{Table: p.table, Err: problem.New("a transform changes its rows: "+transform.Spoils, transform.Unspoil)}
 	}
 	if err := p.probe(); err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func (o *Options) TableTopic(schema, table string) string {
 }
 
 func (p *Plan) unfit(column, text, hint string) error {
-	return &event.Reject{Table: p.table, Column: column, Text: text, HintText: hint}
+	return &event.Reject{Table: p.table, Column: column, Err: problem.New(text, hint)}
 }
 
 func (p *Plan) compileTime(f *fields) error {

@@ -385,14 +385,14 @@ func (p *Plan) topic(c *decoder.Change) (string, error) {
 // failed is the fault of a column, a converter or a transform.
 func (p *Plan) failed(c *decoder.Change, column string, err error) error {
 	reject := p.reject(c, column, err.Error(), "correct the row")
-	reject.Fix = problem.RemedyOf(err)
+	reject.Err = problem.WithHint(reject.Err, problem.RemedyOf(err))
 	reject.Passing, reject.TooLarge = passing(err), errors.Is(err, kafkaconnect.ErrTooLarge)
 	reject.SchemaRefused = isSchemaRefused(err)
 	return reject
 }
 
 func (p *Plan) reject(c *decoder.Change, column, text, hint string) *event.Reject {
-	r := &event.Reject{Table: p.table, Column: column, EventID: string(p.eventID), LSN: c.LSN, Text: text, HintText: hint}
+	r := &event.Reject{Table: p.table, Column: column, EventID: string(p.eventID), LSN: c.LSN, Err: problem.New(text, hint)}
 	if c.Transaction != nil {
 		r.LSN = c.Transaction.CommitLSN
 	}

@@ -52,7 +52,7 @@ func TestTopic(t *testing.T) {
 		row[1] = test.value
 		rec, err := b.insert(row)
 		if fault, faulty := strings.CutPrefix(test.want, "!"); faulty {
-			if r := reject(t, err); !strings.Contains(r.Text, fault) || r.Column != "aggregatetype" || r.EventID != row[0] {
+			if r := reject(t, err); !strings.Contains(r.Err.Error(), fault) || r.Column != "aggregatetype" || r.EventID != row[0] {
 				t.Errorf("%q: got %+v", test.value, r)
 			}
 			continue
@@ -82,7 +82,7 @@ func TestDefaults(t *testing.T) {
 		t.Errorf("partition %d, time %s, id %s", rec.Partition, rec.Time, b.plan.EventID())
 	}
 	_, err := b.insert([]string{null, null, null, null, null, null, null, null})
-	if r := reject(t, err); r.Column != "aggregatetype" || !strings.Contains(r.Text, "NULL") {
+	if r := reject(t, err); r.Column != "aggregatetype" || !strings.Contains(r.Err.Error(), "NULL") {
 		t.Errorf("got %+v", r)
 	}
 	b = setup(t, config(t, pairs(jsonSchema, []string{"table.field.event.schema.version", "version", "table.fields.additional.placement", "note:envelope"})...), columns)

@@ -133,7 +133,7 @@ func (r *Router) Transaction(c *decoder.Change, rec *sink.Record) (bool, error) 
 	}
 	made, err := r.transactions.record(c, rec)
 	if err != nil {
-		return false, &event.Reject{Table: "(transaction metadata)", LSN: c.Transaction.CommitLSN, Text: err.Error(), HintText: problem.HintOr(err, "set provide.transaction.metadata to false"), Passing: passing(err)}
+		return false, &event.Reject{Table: "(transaction metadata)", LSN: c.Transaction.CommitLSN, Err: problem.New(err.Error(), problem.HintOr(err, "set provide.transaction.metadata to false")), Passing: passing(err)}
 	}
 	return made, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -113,16 +114,16 @@ func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, fou
 	step := Step{Text: "publication " + name + " is created", Statement: statement(spec, "table "+tables.Quoted(captured), operations)}
 	switch spec.PublicationAutocreate {
 	case "disabled":
-		return nil, &catalog.Error{
-			Kind:     catalog.ErrPublication,
-			Text:     fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is disabled", name),
-			HintText: "create it: " + step.Statement,
+		return nil, &problem.Error{
+			Kind: catalog.ErrPublication,
+			Text: fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is disabled", name),
+			Fix:  problem.Plain("create it: " + step.Statement),
 		}
 	case "no_tables":
-		return nil, &catalog.Error{
-			Kind:     catalog.ErrPublication,
-			Text:     fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is no_tables: it would publish nothing", name),
-			HintText: "create it: " + step.Statement,
+		return nil, &problem.Error{
+			Kind: catalog.ErrPublication,
+			Text: fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is no_tables: it would publish nothing", name),
+			Fix:  problem.Plain("create it: " + step.Statement),
 		}
 	case "all_tables":
 		step.Statement += "; comment on publication " + pg.QuoteIdent(name) + " is " + pg.QuoteLiteral(allTablesComment)

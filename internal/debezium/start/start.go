@@ -57,7 +57,7 @@ func Plan(ctx context.Context, conn *pgx.Conn, opt Options) (*Step, error) {
 }
 
 // Run finds the outbox tables and makes the publication where it is missing. Errors
-// that are not a *catalog.Error, or of the configuration, are passing faults.
+// that are not a *problem.Error, or of the configuration, are passing faults.
 func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]catalog.Table, error) {
 	found, err := checkAndSelect(ctx, conn, opt)
 	if err != nil {
@@ -78,9 +78,9 @@ func Run(ctx context.Context, conn *pgx.Conn, opt Options) ([]catalog.Table, err
 			if err := catalog.Moved(ctx, conn, t); err != nil {
 				return nil, err
 			}
-			return nil, &catalog.Error{
+			return nil, &problem.Error{
 				Kind: catalog.ErrTable, Text: "table " + t.String() + " does not exist",
-				HintText: "name the outbox table in postgres.tables, or in table.include.list; names are case sensitive",
+				Fix: problem.Plain("name the outbox table in postgres.tables, or in table.include.list; names are case sensitive"),
 			}
 		}
 	}
@@ -131,7 +131,7 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 	}
 	if p == nil && info.Exists {
 		// The server looks publications up as of the WAL that it decodes.
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrPublication,
 			Text: fmt.Sprintf("slot %q exists, but publication %q does not; a new publication would not apply to the slot's retained WAL",
 				opt.Slot, opt.Spec.PublicationName),
@@ -149,15 +149,15 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 		d := pg.Describe(err)
 		if d.SQLState == pgerrcode.DuplicateObject || d.SQLState == pgerrcode.UniqueViolation {
 			// Another instance did it at this moment: look again.
-			return &catalog.Error{Kind: catalog.ErrInUse, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, SQLState: d.SQLState, Err: err}
+			return &problem.Error{Kind: catalog.ErrInUse, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, Err: err}
 		}
 		kind := catalog.ErrServer
 		if d.SQLState == pgerrcode.InsufficientPrivilege {
 			kind = catalog.ErrDenied
 		}
-		return &catalog.Error{
-			Kind: kind, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, SQLState: d.SQLState, Err: err,
-			HintText: "run this as the owner of the tables, with the CREATE privilege on the database: " + step.Statement,
+		return &problem.Error{
+			Kind: kind, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, Err: err,
+			Fix: problem.Plain("run this as the owner of the tables, with the CREATE privilege on the database: " + step.Statement),
 		}
 	}
 	opt.Log.Info(step.Text, zap.String("statement", step.Statement))

@@ -2,7 +2,6 @@ package start
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"testing"
 
@@ -128,7 +127,7 @@ func TestPublication(t *testing.T) {
 			for range 2 { // the second time it is there
 				tables, err := run(t, dsn, s)
 				if test.fault != "" {
-					e, ok := errors.AsType[*catalog.Error](err)
+					e, ok := catalog.Definite(err)
 					if !ok || !strings.Contains(e.Error(), test.fault) || !strings.Contains(e.Hint(), test.hint) {
 						t.Fatalf("got %v, want %q and %q", err, test.fault, test.hint)
 					}
@@ -361,7 +360,7 @@ func TestNoRight(t *testing.T) {
 	must.OK(t, err)
 	defer func() { _ = conn.Close(context.Background()) }()
 	_, err = Run(t.Context(), conn, Options{Spec: spec(nil), Select: selectorOf(spec(nil)), Slot: "none", Log: zap.NewNop()})
-	e, ok := errors.AsType[*catalog.Error](err)
+	e, ok := catalog.Definite(err)
 	if !ok || e.Kind != catalog.ErrDenied || !strings.HasSuffix(e.Hint(), `on the database: create publication "p" for table "public"."out" with (publish = 'insert, update')`) {
 		t.Errorf("got %v", err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/router"
@@ -196,9 +197,9 @@ func Match(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec) (tab
 	found.Unfit = make(map[catalog.Table]error)
 	for _, c := range s.damaged {
 		found.Outbox = append(found.Outbox, c.Table)
-		found.Unfit[c.Table] = &catalog.Error{
+		found.Unfit[c.Table] = &problem.Error{
 			Kind: catalog.ErrTable, Text: "the connector selects " + c.String() + ", which is not published because it has no column " + missing(c, spec),
-			HintText: "add the columns, or remove the table from table.include.list",
+			Fix: problem.Plain("add the columns, or remove the table from table.include.list"),
 		}
 	}
 	if errors.Is(err, catalog.ErrTable) {
@@ -255,7 +256,7 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 			}
 		case s.Fate(c.Table) == router.Dropped:
 		case s.Fate(c.Table) == router.Spoiled:
-			return found, &catalog.Error{Kind: catalog.ErrTable, Text: "a transform changes rows of " + c.String() + ": " + transform.Spoils, HintText: transform.Unspoil}
+			return found, &problem.Error{Kind: catalog.ErrTable, Text: "a transform changes rows of " + c.String() + ": " + transform.Spoils, Fix: problem.Plain(transform.Unspoil)}
 		default:
 			c.columns = s.fieldNames(c, spec)
 			lacks := missing(c, spec)
@@ -279,9 +280,9 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 			others = append(others, c.String())
 			misses = append(misses, c.String()+" has no column "+lacks+hiding(s))
 		case (extend || widened) && len(s.tableInclude) > 0: // none of its rows reach the router
-			found.unfit = &catalog.Error{
+			found.unfit = &problem.Error{
 				Kind: catalog.ErrTable, Text: "table.include.list selects " + c.String() + ", which is not published because it has no column " + lacks + hiding(s),
-				HintText: "add the columns, or remove the table from table.include.list",
+				Fix: problem.Plain("add the columns, or remove the table from table.include.list"),
 			}
 		}
 	}
@@ -292,23 +293,23 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 		if len(found.Outbox) == 0 && len(misses) == 1 {
 			text = "the connector's outbox table " + misses[0]
 		}
-		return found, &catalog.Error{
+		return found, &problem.Error{
 			Kind: catalog.ErrTable, Text: text,
-			HintText: "remove them from table.include.list, or give the router a predicate to publish them unrouted; Debezium stops at the first insert into them unless errors.tolerance is all",
+			Fix: problem.Plain("remove them from table.include.list, or give the router a predicate to publish them unrouted; Debezium stops at the first insert into them unless errors.tolerance is all"),
 		}
 	case len(found.Outbox) == 0 && len(found.Outside) > 0: // the check of the publication names the statement
 		found.Outbox, found.Outside = found.Outside, nil
 	case len(found.Outbox) == 0 && len(left) > 0:
 		found.Outbox = left
 	case len(found.Outbox) == 0 && len(found.Others) > 0:
-		return found, &catalog.Error{
+		return found, &problem.Error{
 			Kind: catalog.ErrTable, Text: "the router's predicate excludes every table that the connector captures: " + shorten(catalog.TableNames(found.Others)),
-			HintText: "correct its pattern: " + wayToMatch(spec, found.Others[0]),
+			Fix: problem.Plain("correct its pattern: " + wayToMatch(spec, found.Others[0])),
 		}
 	case len(found.Outbox) == 0:
-		return found, &catalog.Error{
+		return found, &problem.Error{
 			Kind: tables.ErrNoTable, Text: "the connector's include and exclude lists select no table",
-			HintText: `check table.include.list, whose regular expressions must match schema.table; "\dt *.*" in psql lists the tables`,
+			Fix: problem.Plain(`check table.include.list, whose regular expressions must match schema.table; "\dt *.*" in psql lists the tables`),
 		}
 	}
 	return found, nil
@@ -352,9 +353,9 @@ func snapshotHasAll(spec *connectorconfig.Spec, outbox []catalog.Table) error {
 	}
 	for _, t := range outbox {
 		if !s.inSnapshot(t) {
-			return &catalog.Error{
+			return &problem.Error{
 				Kind: catalog.ErrTable, Text: "snapshot.include.collection.list excludes " + t.String() + ", but walpost's snapshot includes all outbox tables",
-				HintText: connectorconfig.HintOfSnapshotTables,
+				Fix: problem.Plain(connectorconfig.HintOfSnapshotTables),
 			}
 		}
 	}

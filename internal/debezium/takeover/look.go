@@ -26,7 +26,7 @@ import (
 // Options of Look.
 type Options struct {
 	// OtherReaders returns init's warning about the readers of other slots, or nil. It is optional.
-	OtherReaders func(ctx context.Context, conn *pgx.Conn, slot string) (*catalog.Error, error)
+	OtherReaders func(ctx context.Context, conn *pgx.Conn, slot string) (*problem.Error, error)
 
 	Config      *pgx.ConnConfig
 	Application string
@@ -142,7 +142,7 @@ func (p *Plan) find(level Level, text string, hint *problem.Remedy) {
 // decide turns a definite answer of the slot's package into a decision; other
 // errors come back.
 func (p *Plan) decide(err error) error {
-	e, ok := errors.AsType[*catalog.Error](err)
+	e, ok := catalog.Definite(err)
 	if !ok || e.Kind == catalog.ErrServer || e.Kind == catalog.ErrDenied {
 		return err
 	}
@@ -168,7 +168,7 @@ func (p *Plan) lookAtSlot(database string, spec *connectorconfig.Spec) bool {
 	}
 	if err := slot.CheckSlot(p.Slot, database); err != nil {
 		var hint *problem.Remedy
-		if e, ok := errors.AsType[*catalog.Error](err); ok {
+		if e, ok := catalog.Definite(err); ok {
 			if hint = e.Remedy(); e.Kind == slot.ErrLost {
 				hint = problem.Do("record that position and drop the slot (select pg_drop_replication_slot(%s)); then %s", pg.QuoteLiteral(p.Slot.Name), anew)
 			}

@@ -129,7 +129,7 @@ func (r *Release) Await(ctx context.Context) error {
 				holder = Holder(info)
 			}
 			text := fmt.Sprintf("slot %q was not released within %s: it is in use by %s", r.Slot, r.Wait, holder)
-			return &problem.Error{Text: text, HintText: r.hint(), Err: ErrHeld}
+			return &problem.Error{Text: text, Fix: problem.Plain(r.hint()), Err: ErrHeld}
 		}
 		if err := retry.Wait(ctx, r.pause(free)); err != nil {
 			return err
@@ -194,10 +194,10 @@ select pg_terminate_backend(active_pid) from pg_replication_slots where slot_nam
 		return nil // it has gone
 	case pg.SQLState(err) == pgerrcode.InsufficientPrivilege:
 		d := pg.Describe(err)
-		return &catalog.Error{
-			Kind: catalog.ErrDenied, SQLState: d.SQLState, Err: d,
-			Text:     "the session using slot " + r.Slot + " cannot be terminated (" + holder + ")",
-			HintText: "stop the connector, or grant pg_signal_backend to the role (only a superuser can terminate a superuser's session)",
+		return &problem.Error{
+			Kind: catalog.ErrDenied, Err: d,
+			Text: "the session using slot " + r.Slot + " cannot be terminated (" + holder + "): " + d.Error(),
+			Fix:  problem.Plain("stop the connector, or grant pg_signal_backend to the role (only a superuser can terminate a superuser's session)"),
 		}
 	case err != nil:
 		if d := pg.Describe(err); !pg.IsPassing(err) {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -44,8 +45,8 @@ func newCast(side side, s *settings) (transform, error) {
 		typ, ok := castTypes[strings.ToUpper(strings.TrimSpace(parts[len(parts)-1]))]
 		if !ok || len(parts) > 2 || len(parts) == 1 && len(spec) > 1 {
 			return nil, &Error{
-				Option: "spec", Text: strconv.Quote(item) + " is not a valid cast in Kafka Connect",
-				HintText: "use field:type, separated by commas, or a single type; a type is int8, int16, int32, int64, float32, float64, boolean or string",
+				Option: "spec", Err: problem.New(strconv.Quote(item)+" is not a valid cast in Kafka Connect",
+					"use field:type, separated by commas, or a single type; a type is int8, int16, int32, int64, float32, float64, boolean or string"),
 			}
 		}
 		if len(parts) == 1 {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -209,7 +210,7 @@ const (
 func NewEarly(list []Config, opt Options) (*Chain, error) {
 	for i := range list {
 		if b, ok := find(list[i].Class); ok && !b.early && list[i].Predicate == nil {
-			return nil, &Error{Text: Spoils, HintText: Unspoil}
+			return nil, &Error{Err: problem.New(Spoils, Unspoil)}
 		}
 	}
 	return New(list, opt)

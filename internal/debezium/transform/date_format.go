@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // dateFormat is java.text.SimpleDateFormat in UTC and the English locale, with the
@@ -55,7 +57,7 @@ func newDateFormat(option, pattern string) (*dateFormat, error) {
 				}
 			}
 			if end >= len(pattern) {
-				return nil, &Error{Option: option, Text: "a quote is not closed, which Java does not accept", HintText: "close it, or write '' for a quote"}
+				return nil, &Error{Option: option, Err: problem.New("a quote is not closed, which Java does not accept", "close it, or write '' for a quote")}
 			}
 			if end == i+1 {
 				b.WriteByte('\'')
@@ -68,7 +70,8 @@ func newDateFormat(option, pattern string) (*dateFormat, error) {
 				n++
 			}
 			if !strings.Contains(numberLetters+otherLetters, string(c)) {
-				return nil, &Error{Option: option, Text: fmt.Sprintf("walpost does not support the letter %c in Java date patterns", c), HintText: "use the letters " + numberLetters + otherLetters}
+				return nil, &Error{Option: option, Err: problem.New(fmt.Sprintf("walpost does not support the letter %c in Java date patterns", c),
+					"use the letters "+numberLetters+otherLetters)}
 			}
 			f.parts = append(f.parts, datePart{letter: c, count: n})
 			i += n

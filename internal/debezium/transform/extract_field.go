@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -25,11 +26,11 @@ func newExtractField(side side, s *settings) (transform, error) {
 	case "", "V1":
 	case "V2":
 		if strings.Contains(name, "`") {
-			return nil, &Error{Option: "field", Text: "walpost does not support backticks in a path", HintText: "use field names without dots"}
+			return nil, &Error{Option: "field", Err: problem.New("walpost does not support backticks in a path", "use field names without dots")}
 		}
 		t.path = strings.Split(name, ".")
 	default:
-		return nil, &Error{Option: "field.syntax.version", Text: "neither V1 nor V2", HintText: "use V1 or V2"}
+		return nil, &Error{Option: "field.syntax.version", Err: problem.New("neither V1 nor V2", "use V1 or V2")}
 	}
 	t.defaults, err = s.defaults()
 	return t, err

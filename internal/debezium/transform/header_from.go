@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -35,14 +36,14 @@ func newHeaderFrom(side side, s *settings) (transform, error) {
 		return nil, err
 	}
 	if len(t.fields) != len(t.headers) {
-		return nil, &Error{Option: "headers", Text: "Kafka Connect requires the same number of headers and fields", HintText: "use one header for each field"}
+		return nil, &Error{Option: "headers", Err: problem.New("Kafka Connect requires the same number of headers and fields", "use one header for each field")}
 	}
 	operation, err := s.need("operation")
 	if err != nil {
 		return nil, err
 	}
 	if operation != "move" && operation != "copy" {
-		return nil, &Error{Option: "operation", Text: "neither move nor copy", HintText: "use move or copy"}
+		return nil, &Error{Option: "operation", Err: problem.New("neither move nor copy", "use move or copy")}
 	}
 	t.move = operation == "move"
 	t.defaults, err = s.defaults()

@@ -3,6 +3,7 @@ package transform
 import (
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -36,14 +37,15 @@ func newInsertField(side side, s *settings) (transform, error) {
 		}
 	}
 	if _, set := s.text("offset.field"); set {
-		return nil, &Error{Option: "offset.field", Text: "a record has no offset before it is written, so Debezium's task fails", HintText: "remove it"}
+		return nil, &Error{Option: "offset.field", Err: problem.New("a record has no offset before it is written, so Debezium's task fails", "remove it")}
 	}
 	if t.topic.name+t.partition.name+t.timestamp.name+t.fixed.name == "" {
-		return nil, &Error{Text: "it inserts nothing, which Kafka Connect does not accept", HintText: "set static.field and static.value, or remove the transform"}
+		return nil, &Error{Err: problem.New("it inserts nothing, which Kafka Connect does not accept",
+			"set static.field and static.value, or remove the transform")}
 	}
 	value, set := s.text("static.value")
 	if t.value = []byte(value); t.fixed.name != "" && !set {
-		return nil, &Error{Option: "static.field", Text: "there is no static.value, which Kafka Connect does not accept", HintText: "add static.value"}
+		return nil, &Error{Option: "static.field", Err: problem.New("there is no static.value, which Kafka Connect does not accept", "add static.value")}
 	}
 	var err error
 	t.defaults, err = s.defaults()

@@ -1,6 +1,7 @@
 package transform
 
 import (
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -18,7 +19,7 @@ func newInsertHeader(s *settings) (transform, error) {
 	}
 	schema, value, err := parseLiteral(text)
 	if err != nil {
-		return nil, &Error{Option: "value.literal", Text: err.Error(), HintText: "use plain text or a number"}
+		return nil, &Error{Option: "value.literal", Err: problem.New(err.Error(), "use plain text or a number")}
 	}
 	t := &insertHeader{Header{Name: name, Datum: Datum{schema, value}}}
 	if s.opt.Header == nil {
@@ -26,7 +27,7 @@ func newInsertHeader(s *settings) (transform, error) {
 	}
 	bytes, null, err := s.opt.Header.Convert([]byte{}, schema, value)
 	if err != nil {
-		return nil, &Error{Option: "value.literal", Text: "header.converter does not accept it: " + err.Error(), HintText: "choose another header.converter"}
+		return nil, &Error{Option: "value.literal", Err: problem.New("header.converter does not accept it: "+err.Error(), "choose another header.converter")}
 	}
 	if t.header.Made = true; !null {
 		t.header.Bytes = bytes

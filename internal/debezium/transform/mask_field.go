@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -25,7 +26,7 @@ func newMaskField(side side, s *settings) (transform, error) {
 	}
 	text, set := s.text("replacement")
 	if t.text = []byte(text); set && text == "" {
-		return nil, &Error{Option: "replacement", Text: "empty, which Kafka Connect does not accept", HintText: "set a non-empty value, or remove the option"}
+		return nil, &Error{Option: "replacement", Err: problem.New("empty, which Kafka Connect does not accept", "set a non-empty value, or remove the option")}
 	}
 	t.defaults, err = s.defaults()
 	return t, err

@@ -3,6 +3,8 @@ package transform
 import (
 	"slices"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // others are the transforms that Debezium has had since 1.9 and that walpost does not have.
@@ -17,14 +19,15 @@ var others = []string{
 func missing(class string) *Error {
 	if name, ok := strings.CutPrefix(class, kafka); ok { // walpost has all of them
 		if _, ok := classes[name+"$Value"]; ok {
-			return &Error{Text: "Kafka Connect does not accept it without $Key or $Value", HintText: "use " + name + "$Value, or " + name + "$Key"}
+			return &Error{Err: problem.New("Kafka Connect does not accept it without $Key or $Value", "use "+name+"$Value, or "+name+"$Key")}
 		}
-		return &Error{Text: "Kafka Connect has no such transform, and does not accept the connector either", HintText: "correct its name, or remove it"}
+		return &Error{Err: problem.New("Kafka Connect has no such transform, and does not accept the connector either", "correct its name, or remove it")}
 	}
 	if name, ok := strings.CutPrefix(class, debezium); ok && !slices.Contains(others, name) {
-		return &Error{Text: "Debezium has no such transform, so Kafka Connect does not accept the connector either", HintText: "correct its name, or remove it"}
+		return &Error{Err: problem.New("Debezium has no such transform, so Kafka Connect does not accept the connector either",
+			"correct its name, or remove it")}
 	}
-	return &Error{Text: "walpost does not support this transform, which may change records", HintText: hint(class)}
+	return &Error{Err: problem.New("walpost does not support this transform, which may change records", hint(class))}
 }
 
 // hint says what to do about a transform that walpost does not have.

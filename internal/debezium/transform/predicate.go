@@ -32,7 +32,7 @@ func NewPredicate(c *Predicate) (*predicate, error) {
 		}
 		re, err := javaregex.Compile(pattern)
 		if err != nil {
-			return nil, &Error{Option: "pattern", Text: "unusable regular expression: " + err.Error(), HintText: problem.HintOr(err, "correct the option's value")}
+			return nil, &Error{Option: "pattern", Err: problem.New("unusable regular expression: "+err.Error(), problem.HintOr(err, "correct the option's value"))}
 		}
 		known := names[bool]{}
 		p.test = func(r *Record) bool { return known.get(r.Topic, func() bool { return re.MatchWhole(r.Topic) }) }
@@ -51,7 +51,7 @@ func NewPredicate(c *Predicate) (*predicate, error) {
 		if strings.HasPrefix(c.Class, predicates) { // walpost has all of them
 			text = "Kafka Connect has no such predicate, and does not accept the connector either"
 		}
-		return nil, &Error{Text: text, HintText: "use TopicNameMatches, HasHeaderKey or RecordIsTombstone"}
+		return nil, &Error{Err: problem.New(text, "use TopicNameMatches, HasHeaderKey or RecordIsTombstone")}
 	}
 	return p, nil
 }

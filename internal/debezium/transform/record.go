@@ -44,15 +44,14 @@ type Record struct {
 // Error is a configuration that Connect does not take, or that walpost does not
 // have.
 type Error struct {
-	Option   string // of the transform; "": its class
-	Text     string
-	HintText string
+	Option string // of the transform; "": its class
+	Err    error  // what is wrong, with its remedy
 }
 
-func (e *Error) Error() string { return e.Text }
+func (e *Error) Error() string { return e.Err.Error() }
 
-// Hint says in one line what to do.
-func (e *Error) Hint() string { return e.HintText }
+// Unwrap returns what is wrong.
+func (e *Error) Unwrap() error { return e.Err }
 
 // Failure is a record at which Connect would fail the task.
 type Failure struct {

@@ -24,10 +24,10 @@ func newRegexRouter(s *settings) (transform, error) {
 	}
 	t := &regexRouter{known: names[string]{}}
 	if t.regex, err = javaregex.Compile(pattern); err != nil {
-		return nil, &Error{Option: "regex", Text: "unusable regular expression: " + err.Error(), HintText: problem.HintOr(err, "correct the option's value")}
+		return nil, &Error{Option: "regex", Err: problem.New("unusable regular expression: "+err.Error(), problem.HintOr(err, "correct the option's value"))}
 	}
 	if t.replacement, err = t.regex.Replacement(text); err != nil {
-		return nil, &Error{Option: "replacement", Text: "Debezium starts, but fails on every record: " + err.Error(), HintText: problem.HintOr(err, "correct the option's value")}
+		return nil, &Error{Option: "replacement", Err: problem.New("Debezium starts, but fails on every record: "+err.Error(), problem.HintOr(err, "correct the option's value"))}
 	}
 	return t, nil
 }

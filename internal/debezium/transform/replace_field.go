@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -35,7 +36,7 @@ func newReplaceField(side side, s *settings) (transform, error) {
 	for _, pair := range s.list("renames") {
 		from, to, ok := strings.Cut(pair, ":")
 		if !ok || from == "" || to == "" || strings.Contains(to, ":") {
-			return nil, &Error{Option: "renames", Text: "an entry is not an old:new pair, which Kafka Connect requires", HintText: "use old:new, separated by commas"}
+			return nil, &Error{Option: "renames", Err: problem.New("an entry is not an old:new pair, which Kafka Connect requires", "use old:new, separated by commas")}
 		}
 		t.renames[from] = to
 	}

@@ -3,6 +3,7 @@ package transform
 import (
 	"errors"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -23,12 +24,13 @@ func newSetSchemaMetadata(side side, s *settings) (transform, error) {
 	if text, set := s.text("schema.version"); set {
 		n, err := parseInt(text)
 		if err != nil || n != int64(int32(n)) {
-			return nil, &Error{Option: "schema.version", Text: "not a whole number", HintText: "use a number"}
+			return nil, &Error{Option: "schema.version", Err: problem.New("not a whole number", "use a number")}
 		}
 		v := int32(n)
 		t.version = &v
 	} else if !named {
-		return nil, &Error{Text: "neither schema.name nor schema.version is set, which Kafka Connect does not accept", HintText: "set one of them, or remove the transform"}
+		return nil, &Error{Err: problem.New("neither schema.name nor schema.version is set, which Kafka Connect does not accept",
+			"set one of them, or remove the transform")}
 	}
 	var err error
 	t.defaults, err = s.defaults()

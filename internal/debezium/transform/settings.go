@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -17,7 +18,7 @@ func (s *settings) text(name string) (value string, set bool) {
 func (s *settings) need(name string) (string, error) {
 	v, set := s.text(name)
 	if !set {
-		return "", &Error{Option: name, Text: "not set, and Kafka Connect has no default", HintText: "add " + name}
+		return "", &Error{Option: name, Err: problem.New("not set, and Kafka Connect has no default", "add "+name)}
 	}
 	return v, nil
 }
@@ -41,7 +42,7 @@ func (s *settings) needList(name string) ([]string, error) {
 	}
 	list := s.list(name)
 	if len(list) == 0 {
-		return nil, &Error{Option: name, Text: "empty, which Kafka Connect does not accept", HintText: "use a comma-separated list of names"}
+		return nil, &Error{Option: name, Err: problem.New("empty, which Kafka Connect does not accept", "use a comma-separated list of names")}
 	}
 	return list, nil
 }
@@ -56,7 +57,7 @@ func (s *settings) boolean(name string, standard bool) (bool, error) {
 	case strings.EqualFold(v, "false"):
 		return false, nil
 	}
-	return false, &Error{Option: name, Text: "neither true nor false", HintText: "use true or false"}
+	return false, &Error{Option: name, Err: problem.New("neither true nor false", "use true or false")}
 }
 
 // defaults says whether an SQL default takes the place of null.

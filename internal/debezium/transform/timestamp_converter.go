@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -34,11 +35,11 @@ func newTimestampConverter(side side, s *settings) (transform, error) {
 		return nil, err
 	}
 	if !strings.Contains(" string unix Date Time Timestamp ", " "+t.target+" ") {
-		return nil, &Error{Option: "target.type", Text: "Kafka Connect does not accept this value", HintText: "use string, unix, Date, Time or Timestamp"}
+		return nil, &Error{Option: "target.type", Err: problem.New("Kafka Connect does not accept this value", "use string, unix, Date, Time or Timestamp")}
 	}
 	pattern, _ := s.text("format")
 	if pattern == "" && t.target == "string" {
-		return nil, &Error{Option: "target.type", Text: "Kafka Connect requires a format for the target type string", HintText: "add format, such as yyyy-MM-dd'T'HH:mm:ss.SSS'Z'"}
+		return nil, &Error{Option: "target.type", Err: problem.New("Kafka Connect requires a format for the target type string", "add format, such as yyyy-MM-dd'T'HH:mm:ss.SSS'Z'")}
 	}
 	if pattern != "" {
 		if t.format, err = newDateFormat("format", pattern); err != nil {
@@ -51,7 +52,7 @@ func newTimestampConverter(side side, s *settings) (transform, error) {
 	}
 	t.unit = map[string]int64{"seconds": 1e9, "milliseconds": nanosPerMilli, "microseconds": 1000, "nanoseconds": 1}[precision]
 	if t.unit == 0 {
-		return nil, &Error{Option: "unix.precision", Text: "Kafka Connect does not accept this value", HintText: "use seconds, milliseconds, microseconds or nanoseconds"}
+		return nil, &Error{Option: "unix.precision", Err: problem.New("Kafka Connect does not accept this value", "use seconds, milliseconds, microseconds or nanoseconds")}
 	}
 	t.defaults, err = s.defaults()
 	return t, err

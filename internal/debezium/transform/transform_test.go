@@ -52,7 +52,7 @@ func TestRefusedConfigurations(t *testing.T) {
 		}
 		_, err := New([]Config{{Alias: "x", Class: class, Options: test.opt}}, Options{OtherTables: true})
 		fault, ok := errors.AsType[*Error](err)
-		if !ok || fault.Option != test.option || fault.HintText == "" {
+		if !ok || fault.Option != test.option || problem.Hint(fault) == "" {
 			t.Errorf("%s %v: got %v, want a fault of %q with a hint", test.class, test.opt, err, test.option)
 		}
 	}
@@ -93,7 +93,7 @@ func TestMissingClass(t *testing.T) {
 // TestHintOfWrappedError: a fault that was wrapped on its way keeps its hint.
 func TestHintOfWrappedError(t *testing.T) {
 	t.Parallel()
-	fault := &Error{Text: "wrong", HintText: "do this"}
+	fault := &Error{Err: problem.New("wrong", "do this")}
 	for err, want := range map[error]string{fault: "do this", fmt.Errorf("option x: %w", fault): "do this", errors.New("wrong"): "otherwise"} {
 		if got := problem.HintOr(err, "otherwise"); got != want {
 			t.Errorf("%v: hint %q, want %q", err, got, want)

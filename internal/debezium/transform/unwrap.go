@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -51,7 +52,7 @@ func newUnwrap(s *settings) (transform, error) {
 	case slices.Contains([]string{dropDelete, emptyDelete, noDelete, rewriteDelete}, mode):
 		t.deletes = mode
 	default:
-		return nil, &Error{Option: "delete.tombstone.handling.mode", Text: "Debezium does not accept this value", HintText: "use drop, tombstone, rewrite, rewrite-with-tombstone or delete-to-tombstone"}
+		return nil, &Error{Option: "delete.tombstone.handling.mode", Err: problem.New("Debezium does not accept this value", "use drop, tombstone, rewrite, rewrite-with-tombstone or delete-to-tombstone")}
 	}
 	t.fields, t.headers = references(s, "add.fields"), references(s, "add.headers")
 	if !s.opt.OtherTables {
@@ -59,7 +60,8 @@ func newUnwrap(s *settings) (transform, error) {
 	}
 	for _, name := range []string{"route.by.field", "drop.fields.header.name"} {
 		if v, _ := s.text(name); v != "" {
-			return nil, &Error{Option: name, Text: "walpost does not support this option, which changes the events of non-outbox tables", HintText: "remove it if consumers do not depend on it; otherwise keep using Debezium"}
+			return nil, &Error{Option: name, Err: problem.New("walpost does not support this option, which changes the events of non-outbox tables",
+				"remove it if consumers do not depend on it; otherwise keep using Debezium")}
 		}
 	}
 	return t, t.rewrites(s)
@@ -77,7 +79,7 @@ func (t *unwrap) oldModes(s *settings) error {
 	case "rewrite":
 		t.deletes = rewriteDelete
 	default:
-		return &Error{Option: "delete.handling.mode", Text: "Debezium does not accept this value", HintText: "use drop, none or rewrite"}
+		return &Error{Option: "delete.handling.mode", Err: problem.New("Debezium does not accept this value", "use drop, none or rewrite")}
 	}
 	return err
 }

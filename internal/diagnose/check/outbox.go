@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
@@ -28,7 +29,7 @@ func (d *database) checkTables(ctx context.Context) {
 	if err == nil {
 		err = setup.CheckTables(ctx, d.conn, setup.Desired{Tables: d.tables})
 	}
-	var warnings []*catalog.Error
+	var warnings []*problem.Error
 	if err == nil {
 		warnings, err = d.source.CheckTables(ctx, d.conn, d.tables)
 	}

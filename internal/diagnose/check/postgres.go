@@ -102,7 +102,7 @@ func (d *database) gather(ctx context.Context) {
 	}
 	for _, step := range []func(context.Context){d.checkServer, d.checkTables, d.checkMapping, d.checkPrivileges, d.checkOwnTables, d.checkOtherReaders, d.checkSource, d.checkOlderRows, d.checkSnapshot, d.checkGuards, d.sampleTopics, d.compareWithRelay} {
 		if step(ctx); d.conn.IsClosed() {
-			d.facts.Connection = &problem.Error{Text: "the connection to PostgreSQL broke or timed out during the check", HintText: "check the server's log, and run the check again"}
+			d.facts.Connection = &problem.Error{Text: "the connection to PostgreSQL broke or timed out during the check", Fix: problem.Plain("check the server's log, and run the check again")}
 			return
 		}
 	}

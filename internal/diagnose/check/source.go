@@ -140,7 +140,7 @@ func (d *database) checkSlot(ctx context.Context, o *diagnosis.CheckObject) {
 			return
 		}
 	case !info.Exists && d.stored.Known() && !d.facts.Messages:
-		err = &catalog.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q was dropped, or is not on this server", info.Name), Fix: problem.Run(walpost.Recover)}
+		err = &problem.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q was dropped, or is not on this server", info.Name), Fix: problem.Run(walpost.Recover)}
 	case err == nil && d.facts.Tables.OK():
 		err = source.CheckOwner(ctx, d.conn, d.cfg, d.tables)
 	}
@@ -164,7 +164,7 @@ func (d *database) checkSlot(ctx context.Context, o *diagnosis.CheckObject) {
 		}
 		for _, s := range standbys {
 			if s.Wrong() {
-				o.Warnings = append(o.Warnings, problem.New("standby "+s.Address+": "+s.Text, s.HintText))
+				o.Warnings = append(o.Warnings, problem.New("standby "+s.Address+": "+s.Fault.Text, s.Fault.Fix))
 			}
 		}
 	}

@@ -36,7 +36,7 @@ const (
 	gatherTime = 30 * time.Second
 )
 
-var errSlow = &pg.Error{Text: "PostgreSQL did not respond within " + patience.String(), HintText: "check the server and the network", Err: context.DeadlineExceeded}
+var errSlow = &pg.Error{Text: "PostgreSQL did not respond within " + patience.String(), Fix: problem.Plain("check the server and the network"), Err: context.DeadlineExceeded}
 
 // Page implements admin.Page. It outlives an instance, so the history survives a restart within the process.
 type Page struct {

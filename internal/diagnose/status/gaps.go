@@ -37,7 +37,7 @@ func OpenGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoi
 	grant := "grant select on all tables in schema walpost to " + role
 	var others bool // without the right to the schema, this fails
 	if conn.QueryRow(ctx, "select has_table_privilege('walpost.checkpoint', 'select')").Scan(&others) == nil && others {
-		return nil, &pg.Error{Text: "cannot determine whether events are missing in Kafka: role " + conn.Config().User + " may not read all of walpost's tables", HintText: grant}, nil
+		return nil, &pg.Error{Text: "cannot determine whether events are missing in Kafka: role " + conn.Config().User + " may not read all of walpost's tables", Fix: problem.Plain(grant)}, nil
 	}
 	switch hidden, err := checkpoint.ReadHidden(ctx, conn); {
 	case err != nil:

@@ -10,7 +10,6 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/relay/health"
-	"github.com/walpost/walpost/slot/catalog"
 )
 
 // CheckOutcome is the result of a check that init or the relay makes, too. The zero value means that it did not run.
@@ -24,7 +23,7 @@ type CheckOutcome struct {
 func (o CheckOutcome) OK() bool { return o.Ran && o.Err == nil }
 
 // Warn adds warnings.
-func (o *CheckOutcome) Warn(warnings ...*catalog.Error) {
+func (o *CheckOutcome) Warn(warnings ...*problem.Error) {
 	for _, warning := range warnings {
 		o.Warnings = append(o.Warnings, warning)
 	}

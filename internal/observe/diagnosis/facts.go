@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg"
@@ -66,7 +67,7 @@ type Facts struct {
 	Older         bool                          // rows from before the slot await the operator's decision
 	Unstarted     bool                          // no relay has claimed the checkpoint yet
 	Quarantine    *checkpoint.QuarantineSummary // nil: there is none
-	Stranded      []*catalog.Error              // quarantined events of other slots that have no relay
+	Stranded      []*problem.Error              // quarantined events of other slots that have no relay
 	DeletedTopics []string
 	KafkaOnly     checkpoint.KafkaOnlySummary
 	Reused        error                   // a sequence gives the ids of lost events again

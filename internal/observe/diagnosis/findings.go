@@ -193,7 +193,7 @@ func (f *Facts) storeFindings(l *list, reported []health.Finding) {
 		l.add(QuarantineFindings(f.Quarantine, f.Gaps, f.Topics)...)
 	}
 	for _, e := range f.Stranded {
-		l.addSlotErr(health.Stranded, e)
+		l.addErr(health.Stranded, e)
 	}
 	l.add(DeletedTopics(f.DeletedTopics)...)
 	if f.KafkaOnly.Events > 0 {

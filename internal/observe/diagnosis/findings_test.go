@@ -37,7 +37,7 @@ func TestCheckShowsSQLOnItsOwn(t *testing.T) {
 		problem.SQL(sql).Prefix("first add a key. "): {"first add a key. " + sql, ""},
 	} {
 		var report checkWriter
-		checkItem{to: &report}.problem(health.Fail, fmt.Errorf("start: %w", &catalog.Error{Text: "unlogged", Fix: hint}))
+		checkItem{to: &report}.problem(health.Fail, fmt.Errorf("start: %w", &problem.Error{Text: "unlogged", Fix: hint}))
 		if line := report.Lines[0]; line.Text != "start: unlogged" || line.Next.String() != want[0] || line.Hint.After(line.Next).String() != want[1] {
 			t.Errorf("got %q, %q and %q, want %q", line.Text, line.Next, line.Hint, want)
 		}

@@ -31,7 +31,7 @@ var (
 	kafkaDown  = &client.Error{Partition: -1, Verdict: client.Verdict{Class: sink.Passing, Reason: "connection_refused", Hint: problem.Plain("check that the broker runs")}}
 	wrongLogin = &client.Error{Partition: -1, Verdict: client.Verdict{Class: sink.Permanent, Reason: "SASL_AUTHENTICATION_FAILED", Hint: problem.Plain("check the password")}}
 	slotGone   = slot.CheckSlot(&slot.Info{Name: "s"}, "")
-	noPub      = &catalog.Error{Kind: catalog.ErrPublication, Text: `publication "p" does not exist`, HintText: `run "walpost init", which creates it`}
+	noPub      = &problem.Error{Kind: catalog.ErrPublication, Text: `publication "p" does not exist`, Fix: problem.Plain(`run "walpost init", which creates it`)}
 )
 
 // healthyFacts are seen beside a relay that is publishing.
@@ -107,7 +107,7 @@ func TestDiagnose(t *testing.T) {
 		{"wrong Kafka password", "kafka_refuses", func(f *Facts) { f.stalls(health.KafkaRefuses, wrongLogin, holdOf(wrongLogin)); f.Slot.Active = false }},
 		{"wrong Kafka password, from another machine", "kafka_refuses no_relay", func(f *Facts) { f.exits(); f.Instances, f.Kafka.Err = []slot.User{{}}, wrongLogin }},
 		{"wrong PostgreSQL password", "not_permitted", func(f *Facts) {
-			f.Relay, f.Unreachable = nil, &pg.Error{Text: "password authentication failed", HintText: "check the password", Err: &pgconn.PgError{Code: "28P01"}}
+			f.Relay, f.Unreachable = nil, &pg.Error{Text: "password authentication failed", Fix: problem.Plain("check the password"), Err: &pgconn.PgError{Code: "28P01"}}
 		}},
 		{"PostgreSQL down, with a gap", "postgres_unreachable gap", func(f *Facts) {
 			f.Unreachable, f.Gaps = syscall.ECONNREFUSED, []checkpoint.Gap{{ID: 3, Reason: checkpoint.SlotMoved, Detail: "the slot was moved"}}
@@ -118,7 +118,7 @@ func TestDiagnose(t *testing.T) {
 		{"clone without the slot", "copy slot_missing gap", func(f *Facts) {
 			f.exits()
 			f.losesSlot()
-			f.Clone = &pg.Error{Text: "another relay of this database streams from db:5432", HintText: `if this database is the copy: "walpost init --copy"`}
+			f.Clone = &pg.Error{Text: "another relay of this database streams from db:5432", Fix: problem.Plain(`if this database is the copy: "walpost init --copy"`)}
 		}},
 		{"publication dropped", "publication", func(f *Facts) { f.stalls(health.Publication, noPub); f.PublicationErr, f.Slot.Active = noPub, false }},
 		{"publication altered", "publication_changed", func(f *Facts) { f.Published, f.Relay.Publication = marked("2"), marked("1").Mark() }},
@@ -143,7 +143,7 @@ func TestDiagnose(t *testing.T) {
 		}},
 		{"no relay, unreadable tables", "no_relay checkpoint_denied", func(f *Facts) {
 			f.exits()
-			f.GapsDenied = &pg.Error{Text: "permission denied", HintText: "grant usage on schema walpost to monitor"}
+			f.GapsDenied = &pg.Error{Text: "permission denied", Fix: problem.Plain("grant usage on schema walpost to monitor")}
 		}},
 		{"a gap that is not written yet", "gap", func(f *Facts) {
 			f.Relay.Reason, f.Relay.Detail, f.Relay.Hint, f.Relay.UnwrittenGap = new(health.Gap.String()), new("events may be missing"), problem.Plain(`"walpost recover" publishes them`), true

@@ -133,11 +133,11 @@ func (SlotSource) addWALFindings(f *Facts, l *list) {
 		if !s.Wrong() { // a failover that loses the slot is no fault unless an operator has set up something else
 			continue
 		}
-		text := "standby " + s.Address + ": " + s.Text
+		text := "standby " + s.Address + ": " + s.Fault.Text
 		if !s.Usable && !s.Refuses {
 			text += "; a failover to it would lose the slot"
 		}
-		found := health.NewFinding(health.StandbySlot, text, s.HintText)
+		found := health.NewFinding(health.StandbySlot, text, s.Fault.Fix)
 		found.Planned = !s.HoldsWAL && !s.Refuses
 		l.add(found)
 	}

@@ -85,13 +85,13 @@ func Consumer(ctx context.Context, opt ConsumerOptions) (*Report, error) {
 	}
 	for _, name := range opt.Topics {
 		if spans[dedup.Partition{Topic: name}] == nil {
-			return nil, &problem.Error{Code: cli.Usage, Text: "topic " + name + " does not exist, or this principal has no ACL to describe it", HintText: "correct --in-topic, or grant DESCRIBE and READ on the topic"}
+			return nil, &problem.Error{Code: cli.Usage, Text: "topic " + name + " does not exist, or this principal has no ACL to describe it", Fix: problem.Plain("correct --in-topic, or grant DESCRIBE and READ on the topic")}
 		}
 	}
 	for p, span := range spans {
 		report.Cut = report.Cut || span.Cut
 		if span.Larger > 0 {
-			return nil, &problem.Error{Code: cli.Usage, Text: "topic " + p.Topic + " has records that are too large when decompressed", HintText: "compare a later time with --from"}
+			return nil, &problem.Error{Code: cli.Usage, Text: "topic " + p.Topic + " has records that are too large when decompressed", Fix: problem.Plain("compare a later time with --from")}
 		}
 	}
 	return &report.Report, nil
@@ -151,7 +151,7 @@ func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message,
 		return nil
 	})
 	if err == nil && opt.ByVersion && byID > 0 {
-		return &problem.Error{Code: cli.Usage, Text: "consumer " + opt.Name + " deduplicates by id: --by-version would hide the events that it has skipped", HintText: "omit --by-version"}
+		return &problem.Error{Code: cli.Usage, Text: "consumer " + opt.Name + " deduplicates by id: --by-version would hide the events that it has skipped", Fix: problem.Plain("omit --by-version")}
 	}
 	if err == nil {
 		return nil
@@ -160,8 +160,8 @@ func (opt *ConsumerOptions) lookUp(ctx context.Context, events []outbox.Message,
 		return pg.Describe(err)
 	}
 	return &problem.Error{
-		Code:     cli.Usage,
-		Text:     "read the consumer's tables: " + pg.Describe(err).Error(),
-		HintText: "point --dsn at the consumer's database, and name the schema of its tables with --schema; the role needs SELECT on processed_events, parked_events, consumer_positions and consumer_floors",
+		Code: cli.Usage,
+		Text: "read the consumer's tables: " + pg.Describe(err).Error(),
+		Fix:  problem.Plain("point --dsn at the consumer's database, and name the schema of its tables with --schema; the role needs SELECT on processed_events, parked_events, consumer_positions and consumer_floors"),
 	}
 }

@@ -171,7 +171,7 @@ func (s *sorter) spill() error {
 	if s.file == nil {
 		f, err := os.CreateTemp(s.dir, "walpost-verify-")
 		if err != nil {
-			return &problem.Error{Text: "cannot write temporary files for the comparison: " + err.Error(), HintText: roomHint}
+			return &problem.Error{Text: "cannot write temporary files for the comparison: " + err.Error(), Fix: problem.Plain(roomHint)}
 		}
 		s.file = f
 		_ = os.Remove(f.Name()) // it stays usable until it is closed
@@ -184,7 +184,7 @@ func (s *sorter) spill() error {
 			block[i] = s.chunk[list[i].i]
 		}
 		if _, err := s.file.Write(raw(block)); err != nil {
-			return &problem.Error{Text: "cannot write temporary files for the comparison: " + err.Error(), HintText: roomHint}
+			return &problem.Error{Text: "cannot write temporary files for the comparison: " + err.Error(), Fix: problem.Plain(roomHint)}
 		}
 	}
 	s.chunk = s.chunk[:0]

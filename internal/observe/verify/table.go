@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
@@ -92,7 +93,7 @@ func (r *tableReader) open(ctx context.Context, i int) (*table, error) {
 	}
 	written, err := tablescan.WrittenAt(ctx, r.opt.Conn, def, r.opt.TimeColumn)
 	timeOptional := r.opt.Whole || r.opt.ignoresTimes() || r.deletions[i].emptied()
-	if e, ok := errors.AsType[*catalog.Error](err); ok && e.Kind == catalog.ErrTable && timeOptional {
+	if e, ok := catalog.Definite(err); ok && e.Kind == catalog.ErrTable && timeOptional {
 		written = ""
 	} else if err != nil {
 		return nil, err
@@ -159,9 +160,9 @@ func (r *tableReader) each(ctx context.Context, t *table, where string, visit fu
 	case err == nil, slot.Unprintable(err):
 		return err
 	case pg.SQLState(err) == pgerrcode.InsufficientPrivilege:
-		return &catalog.Error{
-			Kind: catalog.ErrDenied, Text: "read " + t.def.String(), SQLState: pgerrcode.InsufficientPrivilege, Err: err,
-			HintText: "grant select on " + pg.QuoteQualified(t.def.Schema, t.def.Name) + " to this role; under row-level security it needs bypassrls",
+		return &problem.Error{
+			Kind: catalog.ErrDenied, Text: "read " + t.def.String() + ": " + err.Error(), Err: err,
+			Fix: problem.Plain("grant select on " + pg.QuoteQualified(t.def.Schema, t.def.Name) + " to this role; under row-level security it needs bypassrls"),
 		}
 	}
 	return pg.Describe(err)

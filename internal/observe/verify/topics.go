@@ -71,16 +71,16 @@ func (c *topicCache) shortfall(ctx context.Context, scanned spans, expected []st
 // hiddenTopicError is reported instead of missing events, because a replay would duplicate those that the topic has.
 func hiddenTopicError(topic string) error {
 	return &problem.Error{
-		Text:     "cannot determine whether Kafka has the events of topic " + topic + ": this principal may not describe it",
-		HintText: "grant READ, DESCRIBE and DESCRIBE_CONFIGS on the topic to the principal, or log in as one that has them (kafka.sasl)",
-		Err:      dedup.ErrHidden,
+		Text: "cannot determine whether Kafka has the events of topic " + topic + ": this principal may not describe it",
+		Fix:  problem.Plain("grant READ, DESCRIBE and DESCRIBE_CONFIGS on the topic to the principal, or log in as one that has them (kafka.sasl)"),
+		Err:  dedup.ErrHidden,
 	}
 }
 
 func unknownRetentionError(topic string, cause error) error {
 	return &problem.Error{
-		Text:     fmt.Sprintf("cannot determine the retention of topic %s, or whether the missing records have expired: %s", topic, cause),
-		HintText: "grant DESCRIBE_CONFIGS on the topic to walpost's principal, or use --from to compare only the period that the topic still retains",
-		Err:      cause,
+		Text: fmt.Sprintf("cannot determine the retention of topic %s, or whether the missing records have expired: %s", topic, cause),
+		Fix:  problem.Plain("grant DESCRIBE_CONFIGS on the topic to walpost's principal, or use --from to compare only the period that the topic still retains"),
+		Err:  cause,
 	}
 }

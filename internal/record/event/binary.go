@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // The binary form of an envelope is described in docs/reference/event-formats.md.
@@ -22,7 +23,7 @@ const (
 // readBinary makes the row of a message in the binary form. Of one that has a fault it reads what it can.
 func (e *Envelope) readBinary(b []byte) (wrong *Reject) {
 	if len(b) < binaryHead {
-		return &Reject{Text: "too short for an event", HintText: binaryHint}
+		return &Reject{Err: problem.New("too short for an event", binaryHint)}
 	}
 	id, at, rest := uuid.UUID(b[1:17]), time.UnixMicro(int64(binary.BigEndian.Uint64(b[17:]))), b[binaryHead:]
 	for i := range members[:memberBytes] {
@@ -38,7 +39,7 @@ func (e *Envelope) readBinary(b []byte) (wrong *Reject) {
 		default:
 			var ended bool
 			if text, rest, ended = bytes.Cut(rest, []byte{0}); !ended {
-				return &Reject{Column: m.name, Text: "has no terminating zero byte", HintText: binaryHint}
+				return &Reject{Column: m.name, Err: problem.New("has no terminating zero byte", binaryHint)}
 			}
 		}
 		if len(text) == 0 {
@@ -47,7 +48,7 @@ func (e *Envelope) readBinary(b []byte) (wrong *Reject) {
 		if data, fault := m.binaryColumn(text); fault == "" {
 			e.row.New[i] = decoder.Value{Kind: decoder.Text, Data: data}
 		} else if wrong == nil {
-			wrong = &Reject{Column: m.name, Text: fault, HintText: binaryHint}
+			wrong = &Reject{Column: m.name, Err: problem.New(fault, binaryHint)}
 		}
 	}
 	e.row.New[memberPayload] = decoder.Value{Kind: decoder.Text, Data: rest}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
@@ -53,8 +54,8 @@ func (p *Plan) compileDerived(at map[string]int) error {
 			format = cmp.Or(format, t.TimeFormat)
 		} else if format != "" && typ != oidDate && typ != oidInt8 {
 			return &Reject{
-				Table: t.Name, Column: p.name(h.column), Text: "header " + h.name + " has a time format, but its column has no time type",
-				HintText: "remove the format, or use a column of type timestamptz, timestamp, date, or bigint with milliseconds since 1970",
+				Table: t.Name, Column: p.name(h.column), Err: problem.New("header "+h.name+" has a time format, but its column has no time type",
+					"remove the format, or use a column of type timestamptz, timestamp, date, or bigint with milliseconds since 1970"),
 			}
 		}
 		if format == formatRFC3339 || format == formatMillis {

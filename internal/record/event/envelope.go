@@ -16,6 +16,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // MessagePrefix is that of the logical messages which are events.
@@ -145,13 +146,13 @@ func (e *Envelope) read(c *decoder.Change) (wrong *Reject) {
 		return wrong
 	case c.Transaction == nil:
 		return &Reject{
-			Text:     "not transactional, so it would be published even after a rollback",
-			HintText: "call pg_logical_emit_message with true as its first argument, and discard this message",
+			Err: problem.New("not transactional, so it would be published even after a rollback",
+				"call pg_logical_emit_message with true as its first argument, and discard this message"),
 		}
 	}
 	for i := range members {
 		if members[i].needed && e.row.New[i].Kind == decoder.Null {
-			return &Reject{Column: members[i].name, Text: "missing, but required for an event", HintText: envelopeHint}
+			return &Reject{Column: members[i].name, Err: problem.New("missing, but required for an event", envelopeHint)}
 		}
 	}
 	if e.row.New[memberSchema].Kind == decoder.Null {
@@ -163,13 +164,13 @@ func (e *Envelope) read(c *decoder.Change) (wrong *Reject) {
 func (e *Envelope) readJSON(b []byte) (wrong *Reject) {
 	switch {
 	case !utf8.Valid(b):
-		return &Reject{Text: "not UTF-8", HintText: "if the database has another encoding, use convert_to(…, 'UTF8')"}
+		return &Reject{Err: problem.New("not UTF-8", "if the database has another encoding, use convert_to(…, 'UTF8')")}
 	case !json.Valid(b):
-		return &Reject{Text: "not JSON", HintText: envelopeHint}
+		return &Reject{Err: problem.New("not JSON", envelopeHint)}
 	}
 	b = bytes.TrimLeft(b, space)
 	if b[0] != '{' {
-		return &Reject{Text: "not a JSON object", HintText: envelopeHint}
+		return &Reject{Err: problem.New("not a JSON object", envelopeHint)}
 	}
 	eachMember(b, func(quoted, value []byte) {
 		name := quoted[1 : len(quoted)-1]
@@ -186,10 +187,10 @@ func (e *Envelope) readJSON(b []byte) (wrong *Reject) {
 func (e *Envelope) member(name, value []byte) *Reject {
 	i := slices.IndexFunc(members[:], func(m member) bool { return m.name == string(name) })
 	if i < 0 {
-		return &Reject{Column: strconv.Quote(string(name[:min(len(name), 100)])), Text: "not a known event field", HintText: envelopeHint + "; put additional data in headers or payload"}
+		return &Reject{Column: strconv.Quote(string(name[:min(len(name), 100)])), Err: problem.New("not a known event field", envelopeHint+"; put additional data in headers or payload")}
 	}
 	m := &members[i]
-	refuse := func(text string) *Reject { return &Reject{Column: m.name, Text: text, HintText: envelopeHint} }
+	refuse := func(text string) *Reject { return &Reject{Column: m.name, Err: problem.New(text, envelopeHint)} }
 	if e.seen[i] {
 		return refuse("appears twice")
 	}

@@ -104,8 +104,8 @@ func TestCompileRejects(t *testing.T) {
 			rel, _ := setup(tt.row...)
 			tt.table.Table = "outbox"
 			_, err := mapper(t, tt.table).Compile(rel, 0)
-			if r := wantReject(t, err, tt.want); !strings.HasPrefix(r.Hint(), tt.hint) {
-				t.Errorf("hint is %q, want %q", r.Hint(), tt.hint)
+			if r := wantReject(t, err, tt.want); !strings.HasPrefix(problem.Hint(r), tt.hint) {
+				t.Errorf("hint is %q, want %q", problem.Hint(r), tt.hint)
 			}
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/codec"
 )
 
@@ -357,7 +358,7 @@ func (p *Plan) readTime(c *decoder.Change, ev *Event) error {
 }
 
 func (p *Plan) reject(c *decoder.Change, ev *Event, column int, text, hint string) *Reject {
-	r := &Reject{Table: p.table.Name, Column: p.name(column), EventID: string(ev.ID), Text: text, HintText: hint}
+	r := &Reject{Table: p.table.Name, Column: p.name(column), EventID: string(ev.ID), Err: problem.New(text, hint)}
 	if c.Transaction != nil {
 		r.LSN = c.Transaction.CommitLSN
 	}

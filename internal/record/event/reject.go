@@ -1,26 +1,22 @@
 package event
 
 import (
-	"cmp"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pglogrepl"
-
-	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Reject says why a row, or a whole table, does not make events. It names the
 // event but holds no value of any other column.
 type Reject struct {
-	Table    string
-	Column   string // empty when no single one is at fault
-	EventID  string // as the row has it; empty when there is none to name
-	LSN      pglogrepl.LSN
-	Text     string
-	HintText string
-	Fix      *problem.Remedy // replaces HintText
+	Table   string
+	Column  string // empty when no single one is at fault
+	EventID string // as the row has it; empty when there is none to name
+	LSN     pglogrepl.LSN
+	Err     error // what is wrong, with its remedy
 	// Passing says that something outside did not answer, so that the row may do later.
 	Passing bool
 	// SchemaRefused says that a schema registry has refused the subject or the schema.
@@ -52,16 +48,11 @@ func (e *Reject) Error() string {
 		b.WriteString(": column ")
 		b.WriteString(e.Column)
 	}
-	b.WriteString(": ")
-	b.WriteString(e.Text)
-	return b.String()
+	return fmt.Sprintf("%s: %v", &b, e.Err)
 }
 
-// Hint says what to do about it.
-func (e *Reject) Hint() string { return e.Remedy().String() }
-
-// Remedy returns what to do.
-func (e *Reject) Remedy() *problem.Remedy { return cmp.Or(e.Fix, problem.Plain(e.HintText)) }
+// Unwrap returns what is wrong.
+func (e *Reject) Unwrap() error { return e.Err }
 
 // printable keeps an id fit for a line of text: a long one is cut, and one that
 // holds anything odd is quoted.

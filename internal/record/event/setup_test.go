@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -115,7 +116,7 @@ func wantReject(t *testing.T, err error, want string) *Reject {
 	if err.Error() != want {
 		t.Errorf("error is\n%s, want\n%s", err, want)
 	}
-	if r.Hint() == "" {
+	if problem.Hint(r) == "" {
 		t.Error("no hint")
 	}
 	return r

@@ -143,16 +143,16 @@ func has(at map[string]int, names ...string) bool {
 
 func missing(t *Table, column string) *Reject {
 	return &Reject{
-		Table: t.Name, Column: column, Text: "mapped in the configuration, but the table has no such column",
-		HintText: fmt.Sprintf("correct the columns or headers of %s in the configuration, or add the column to the table and its publication; "+
-			"if it was renamed, give both names, since old rows have the old one: [new, old]", t.Name),
+		Table: t.Name, Column: column, Err: problem.New("mapped in the configuration, but the table has no such column",
+			fmt.Sprintf("correct the columns or headers of %s in the configuration, or add the column to the table and its publication; "+
+				"if it was renamed, give both names, since old rows have the old one: [new, old]", t.Name)),
 	}
 }
 
 // missingHeader is the rejection of a relation that lacks a listed header's column.
 func missingHeader(t *Table, h HeaderColumn) *Reject {
 	reject := missing(t, h.Column)
-	reject.HintText += "; to publish without the header " + h.Name + ", remove it from the headers"
+	reject.Err = problem.WithHint(reject.Err, problem.RemedyOf(reject.Err).Or("to publish without the header %s, remove it from the headers", h.Name))
 	reject.LacksHeader = !h.Required
 	return reject
 }
@@ -188,9 +188,9 @@ func unrecognised(at map[string]int, t *Table) *Reject {
 		}
 	}
 	return &Reject{
-		Table: t.Name, Text: "not recognised as an outbox: no column " + strings.Join(lacks, ", "), Unmapped: true,
-		Fix: problem.Do("map the columns in the configuration, as %q proposes", walpost.Init).
-			Or("if one was renamed, give both names: [new, old]").
-			Or("if one was dropped, add it again and fill it in the same transaction"),
+		Table: t.Name, Err: problem.New("not recognised as an outbox: no column "+strings.Join(lacks, ", "),
+			problem.Do("map the columns in the configuration, as %q proposes", walpost.Init).
+				Or("if one was renamed, give both names: [new, old]").
+				Or("if one was dropped, add it again and fill it in the same transaction")), Unmapped: true,
 	}
 }

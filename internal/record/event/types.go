@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Types whose text form means more than its letters, and those that hold plain text (pg_type.dat).
@@ -31,7 +32,7 @@ func isJSON(oid uint32) bool { return oid == oidJSON || oid == oidJSONB }
 // checkTypes refuses a column whose type cannot serve in its role.
 func (p *Plan) checkTypes() error {
 	refuse := func(column int, text, hint string) error {
-		return &Reject{Table: p.table.Name, Column: p.rel.Columns[column].Name, Text: text, HintText: hint}
+		return &Reject{Table: p.table.Name, Column: p.rel.Columns[column].Name, Err: problem.New(text, hint)}
 	}
 	if p.types[p.payload] == oidOID {
 		return refuse(p.payload, "the payload is a large object (type oid): the row has only its number, and PostgreSQL does not publish its content",

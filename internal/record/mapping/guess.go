@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/slot/catalog"
@@ -32,7 +33,7 @@ type guesser struct {
 }
 
 // Guess completes the configured mapping of a table from the names and types of its columns. The error is a
-// *catalog.Error if nothing can serve as the id or the payload.
+// *problem.Error if nothing can serve as the id or the payload.
 func Guess(t config.Table, columns []Column) (*Proposal, error) {
 	t.Headers, t.Ignore = slices.Clone(t.Headers), slices.Clone(t.Ignore)
 	g := &guesser{Proposal: Proposal{Table: t, Why: map[string]string{}}}
@@ -144,15 +145,15 @@ func (g *guesser) guessPayload(kinds kind) {
 func (g *guesser) complete() error {
 	switch t := g.Table; {
 	case t.Columns.Payload == "":
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrTable, Text: fmt.Sprintf("table %s: not recognised as an outbox, and no column looks like a payload", t),
-			HintText: "name the outbox table with --table, or map id and payload in the columns of this table in the configuration",
+			Fix: problem.Plain("name the outbox table with --table, or map id and payload in the columns of this table in the configuration"),
 		}
 	case t.Columns.ID == "":
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrTable, Text: fmt.Sprintf("table %s: not recognised as an outbox, and no column looks like an event id", t),
-			HintText: fmt.Sprintf("map id in the configuration to a column that differs for every event, or add one: "+
-				"alter table %s add column event_id uuid not null unique default gen_random_uuid()", t),
+			Fix: problem.Plain(fmt.Sprintf("map id in the configuration to a column that differs for every event, or add one: "+
+				"alter table %s add column event_id uuid not null unique default gen_random_uuid()", t)),
 		}
 	}
 	return nil

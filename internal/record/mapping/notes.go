@@ -10,19 +10,20 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
-func warning(text, hint string) *catalog.Error {
-	return &catalog.Error{Kind: catalog.ErrTable, Text: text, HintText: hint}
+func warning(text, hint string) *problem.Error {
+	return &problem.Error{Kind: catalog.ErrTable, Text: text, Fix: problem.Plain(hint)}
 }
 
 // Notes reports what the records of a table lack: a key, and the columns that give no header. The plan is that of
 // def.Columns, and marks is the column in which a polling relay marks rows.
-func Notes(t config.Table, def *catalog.Definition, plan *event.Plan, marks string) (notes []*catalog.Error) {
+func Notes(t config.Table, def *catalog.Definition, plan *event.Plan, marks string) (notes []*problem.Error) {
 	switch c := plan.Columns(); {
 	case c.AggregateID == "":
 		notes = append(notes, warning(fmt.Sprintf("table %s has no key column: its records have no key, and its events have no order", t),
@@ -37,7 +38,7 @@ func Notes(t config.Table, def *catalog.Definition, plan *event.Plan, marks stri
 	return notes
 }
 
-func unsentColumns(t config.Table, def *catalog.Definition, plan *event.Plan, marks string) *catalog.Error {
+func unsentColumns(t config.Table, def *catalog.Definition, plan *event.Plan, marks string) *problem.Error {
 	sending := t
 	sending.Headers = slices.Clone(t.Headers)
 	given := plan.Headers()
@@ -79,7 +80,7 @@ func isOurs(c catalog.Column, plan *event.Plan) bool {
 
 // NullableKey warns if the key column allows NULL although the mapping requires a key. It returns nil otherwise, and
 // if the catalog cannot be read.
-func NullableKey(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, plan *event.Plan) *catalog.Error {
+func NullableKey(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, plan *event.Plan) *problem.Error {
 	c := plan.Columns()
 	if c.AggregateID == "" || c.OptionalKey {
 		return nil
@@ -94,7 +95,7 @@ func NullableKey(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, p
 
 // UniqueKey warns if the key column is unique, so that no two events share a key. It returns nil otherwise, and if the
 // catalog cannot be read.
-func UniqueKey(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, key string) *catalog.Error {
+func UniqueKey(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, key string) *problem.Error {
 	columns, err := constraints(ctx, conn, def)
 	if err != nil || !slices.ContainsFunc(columns, func(c Column) bool { return c.Name == key && c.Unique }) {
 		return nil
@@ -105,7 +106,7 @@ func UniqueKey(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, key
 
 // Generated is the error for a table whose mapping needs a generated column that is not published. The name of the
 // publication may be empty.
-func Generated(t catalog.Table, column, publication string) *catalog.Error {
+func Generated(t catalog.Table, column, publication string) *problem.Error {
 	name := "NAME"
 	if publication != "" {
 		name = pg.QuoteIdent(publication)

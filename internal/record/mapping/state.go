@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
@@ -102,8 +103,8 @@ func RetentionCondition(ctx context.Context, conn *pgx.Conn, cfg *config.Config,
 		for _, name := range condition.Columns {
 			if !slices.ContainsFunc(slices.Concat(def.Columns, def.Generated), func(c catalog.Column) bool { return c.Name == name }) {
 				return "", &pg.Error{
-					Text:     "the retention condition names column " + pg.QuoteIfNeeded(name) + ", which the table does not have",
-					HintText: "correct the condition, with double quotes around a name in mixed case, or set retention_condition for each table in postgres.tables",
+					Text: "the retention condition names column " + pg.QuoteIfNeeded(name) + ", which the table does not have",
+					Fix:  problem.Plain("correct the condition, with double quotes around a name in mixed case, or set retention_condition for each table in postgres.tables"),
 				}, nil
 			}
 		}
@@ -126,8 +127,8 @@ func RetentionCondition(ctx context.Context, conn *pgx.Conn, cfg *config.Config,
 		example = " (such as " + guess + ")"
 	}
 	return "", &pg.Error{
-		Text:     "another tool seems to track its work in " + columnList(state) + ", and may still need the rows",
-		HintText: fmt.Sprintf("set retention.condition to select the rows that the tool has finished with%s, or to 'true' if the tool is retired", example),
+		Text: "another tool seems to track its work in " + columnList(state) + ", and may still need the rows",
+		Fix:  problem.Plain(fmt.Sprintf("set retention.condition to select the rows that the tool has finished with%s, or to 'true' if the tool is retired", example)),
 	}, nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/zone"
@@ -34,7 +35,7 @@ func RetentionTime(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def 
 		sql, err = tablescan.WrittenAt(ctx, conn, def, name)
 		return sql, nil, err
 	}
-	return "", &pg.Error{Text: cause, HintText: timeColumnHint(def.Table, columns, name)}, nil
+	return "", &pg.Error{Text: cause, Fix: problem.Plain(timeColumnHint(def.Table, columns, name))}, nil
 }
 
 // UnknownZone returns the column that dates a table's rows and needs retention.time_zone, or nil.

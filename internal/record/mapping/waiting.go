@@ -111,7 +111,7 @@ func settledValues(ctx context.Context, conn *pgx.Conn, def *catalog.Definition,
 	return finished, cancelled
 }
 
-// SnapshotCondition returns a table's configured snapshot condition as SQL, or "". A *catalog.Error means that the
+// SnapshotCondition returns a table's configured snapshot condition as SQL, or "". A *problem.Error means that the
 // condition does not fit the table.
 func SnapshotCondition(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition) (string, error) {
 	condition, err := cfg.SnapshotCondition(def.Schema, def.Name)

@@ -17,7 +17,7 @@ type Allow struct{ patterns []string }
 func NewAllow(patterns []string) (Allow, error) {
 	for _, p := range patterns {
 		if _, err := path.Match(p, ""); err != nil || p == "" {
-			return Allow{}, &problem.Error{Text: fmt.Sprintf("allowed topic %q is not a pattern", p), HintText: "use a topic's name, or a pattern with *, ? and [a-z]"}
+			return Allow{}, &problem.Error{Text: fmt.Sprintf("allowed topic %q is not a pattern", p), Fix: problem.Plain("use a topic's name, or a pattern with *, ? and [a-z]")}
 		}
 	}
 	return Allow{slices.Clone(patterns)}, nil
@@ -37,16 +37,16 @@ func (a Allow) Has(topic string) bool {
 // event yet.
 func (a Allow) Reject(topic string) *event.Reject {
 	return &event.Reject{
-		Text:     fmt.Sprintf("topic %q is not in topics.allow", topic),
-		HintText: "add it to topics.allow, or correct what the application writes",
+		Err: problem.New(fmt.Sprintf("topic %q is not in topics.allow", topic),
+			"add it to topics.allow, or correct what the application writes"),
 	}
 }
 
 // RejectStorage is the same for a topic in which Kafka Connect keeps its own state.
 func RejectStorage(topic string) *event.Reject {
 	return &event.Reject{
-		Text:     fmt.Sprintf("topic %q is reserved for Kafka Connect", topic),
-		HintText: "correct what the application writes, or route.topic.regex and route.topic.replacement",
+		Err: problem.New(fmt.Sprintf("topic %q is reserved for Kafka Connect", topic),
+			"correct what the application writes, or route.topic.regex and route.topic.replacement"),
 	}
 }
 
@@ -58,10 +58,10 @@ func Refused(allow []string, topic string) *problem.Error {
 		reserved = fmt.Sprintf("topic name %q is reserved for Kafka itself", topic)
 	}
 	if text := TopicFault(topic, reserved); text != "" {
-		return &problem.Error{Text: text, HintText: TopicForm + "; the internal topics of Kafka, Kafka Connect and a schema registry are refused"}
+		return &problem.Error{Text: text, Fix: problem.Plain(TopicForm + "; the internal topics of Kafka, Kafka Connect and a schema registry are refused")}
 	}
 	if a := (Allow{allow}); !a.Has(topic) {
-		return &problem.Error{Text: a.Reject(topic).Text, HintText: "add it to topics.allow here and in the relay's configuration, and restart the relay; or choose another topic with --to-topic"}
+		return &problem.Error{Text: a.Reject(topic).Err.Error(), Fix: problem.Plain("add it to topics.allow here and in the relay's configuration, and restart the relay; or choose another topic with --to-topic")}
 	}
 	return nil
 }

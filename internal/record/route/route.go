@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/sink"
@@ -167,8 +168,8 @@ func (r *Router) Check(table string, plan *event.Plan) error {
 		return nil
 	}
 	return &event.Reject{
-		Table: table, Text: "the topic template needs <aggregate_type>, and no column is mapped to aggregate_type", Unmapped: true,
-		HintText: "set topic to a fixed name, or map aggregate_type in the configuration",
+		Table: table, Err: problem.New("the topic template needs <aggregate_type>, and no column is mapped to aggregate_type",
+			"set topic to a fixed name, or map aggregate_type in the configuration"), Unmapped: true,
 	}
 }
 
@@ -234,7 +235,7 @@ func (r *Router) partition(ev *event.Event) (int32, error) {
 }
 
 func reject(ev *event.Event, text, hint string) *event.Reject {
-	return &event.Reject{Table: ev.Table, EventID: string(ev.ID), Text: text, HintText: hint}
+	return &event.Reject{Table: ev.Table, EventID: string(ev.ID), Err: problem.New(text, hint)}
 }
 
 func quote(b []byte) string { return strconv.Quote(string(b[:min(len(b), 40)])) }

@@ -132,7 +132,7 @@ func TestRejects(t *testing.T) {
 				if !errors.As(err, &reject) {
 					t.Fatalf("error is %v, want an *event.Reject", err)
 				}
-				if want := "event id-1 in table public.outbox_events: " + tt.want; err.Error() != want || reject.Hint() == "" {
+				if want := "event id-1 in table public.outbox_events: " + tt.want; err.Error() != want || problem.Hint(reject) == "" {
 					t.Errorf("error is\n%s, want, with a hint,\n%s", err, want)
 				}
 			}

@@ -35,23 +35,23 @@ func TooLarge(c *decoder.Change, plan route.Plan) *event.Reject {
 	size := (c.Long + 1<<20 - 1) >> 20
 	r := &event.Reject{
 		TooLarge: true, LSN: c.LSN,
-		Text: fmt.Sprintf("%d bytes exceed the event size limit (relay.max_event_bytes)", c.Long),
-		Fix: problem.Do("set relay.max_event_bytes to %dMiB or more, give walpost %d MiB of memory, restart it, and run %q",
-			size, memoryFor(size), walpost.Retry).
-			Or("for alternatives, see docs/quarantine.md"),
+		Err: problem.New(fmt.Sprintf("%d bytes exceed the event size limit (relay.max_event_bytes)", c.Long),
+			problem.Do("set relay.max_event_bytes to %dMiB or more, give walpost %d MiB of memory, restart it, and run %q",
+				size, memoryFor(size), walpost.Retry).
+				Or("for alternatives, see docs/quarantine.md")),
 	}
 	if len(c.Message.Prefix) > decoder.MaxPrefix {
-		r.Text = fmt.Sprintf("the message has %d bytes, and its prefix exceeds %d", c.Long, decoder.MaxPrefix)
-		r.Fix = problem.If("a consumer needs this message", "have the application write it again with a shorter prefix, and run %q", walpost.Discard)
+		r.Err = problem.New(fmt.Sprintf("the message has %d bytes, and its prefix exceeds %d", c.Long, decoder.MaxPrefix),
+			problem.If("a consumer needs this message", "have the application write it again with a shorter prefix, and run %q", walpost.Discard))
 	}
 	if c.Long > mostEver {
-		r.Text, r.Fix = fmt.Sprintf("%d bytes exceed the largest supported event size", c.Long), problem.Do("give the event a smaller payload with %q", walpost.Replace).
-			Or("for alternatives, see docs/quarantine.md")
+		r.Err = problem.New(fmt.Sprintf("%d bytes exceed the largest supported event size", c.Long), problem.Do("give the event a smaller payload with %q", walpost.Replace).
+			Or("for alternatives, see docs/quarantine.md"))
 	}
 	if c.Long >= tablescan.UnprintedSize {
-		r.Text = "PostgreSQL cannot send the row: its text exceeds 1 GB or cannot be converted to UTF-8"
-		r.Fix = problem.If("the payload is the cause", "use %q", walpost.Replace).
-			Else(`otherwise see "Replacing and discarding" in docs/quarantine.md`)
+		r.Err = problem.New("PostgreSQL cannot send the row: its text exceeds 1 GB or cannot be converted to UTF-8",
+			problem.If("the payload is the cause", "use %q", walpost.Replace).
+				Else(`otherwise see "Replacing and discarding" in docs/quarantine.md`))
 	}
 	if found, ok := plan.(route.LookupPlan); ok {
 		column := found.Columns().ID
@@ -73,7 +73,7 @@ func TooLarge(c *decoder.Change, plan route.Plan) *event.Reject {
 // ContentNotStored refuses an oversized logical message whose content the quarantine does not have. No retry can publish it.
 func ContentNotStored(c *decoder.Change) *event.Reject {
 	r := TooLarge(c, nil)
-	r.Text = fmt.Sprintf("the message has %d bytes, and the quarantine had no room for its content", c.Long)
-	r.Fix = problem.If("a consumer needs this message", "have the application write it again in smaller parts, and run %q", walpost.Discard)
+	r.Err = problem.New(fmt.Sprintf("the message has %d bytes, and the quarantine had no room for its content", c.Long),
+		problem.If("a consumer needs this message", "have the application write it again in smaller parts, and run %q", walpost.Discard))
 	return r
 }

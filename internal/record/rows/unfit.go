@@ -92,7 +92,7 @@ func (r *Remaking) compileStored(ctx context.Context, rel *decoder.Relation) (ro
 func stillUnfit(rel *decoder.Relation, err error) error {
 	reject, ok := errors.AsType[*event.Reject](err)
 	if !ok {
-		reject = &event.Reject{Table: catalog.Table{Schema: rel.Namespace, Name: rel.Name}.String(), Text: err.Error(), Fix: problem.RemedyOf(err)}
+		reject = &event.Reject{Table: catalog.Table{Schema: rel.Namespace, Name: rel.Name}.String(), Err: problem.New(err.Error(), problem.RemedyOf(err))}
 	}
 	reject.Unfit = true
 	return reject

@@ -11,13 +11,14 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
 // cloudEventsWarnings reports what would make consumers of CloudEvents drop or reject a table's events.
-func cloudEventsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition, plan *event.Plan) (list []*catalog.Error) {
+func cloudEventsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition, plan *event.Plan) (list []*problem.Error) {
 	if !cfg.Records.CloudEvents {
 		return nil
 	}
@@ -50,7 +51,7 @@ func cloudEventsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config
 var numberTypes = []uint32{pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.NumericOID}
 
 // AttributeWarning describes an event.Event's InvalidAttribute.
-func AttributeWarning(table, header string) *catalog.Error {
+func AttributeWarning(table, header string) *problem.Error {
 	return tableProblem(fmt.Sprintf("events of %s have the header %.100q, which is not a valid CloudEvents attribute: SDKs reject such records", table, header),
 		"let the application use only a-z and 0-9 after ce_, as in ce_tenantid")
 }

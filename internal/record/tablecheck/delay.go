@@ -6,13 +6,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
 // delayWarnings names the columns by which an earlier relay seems to have delayed events.
-func delayWarnings(ctx context.Context, conn *pgx.Conn, def *catalog.Definition) (list []*catalog.Error) {
+func delayWarnings(ctx context.Context, conn *pgx.Conn, def *catalog.Definition) (list []*problem.Error) {
 	columns, possible := mapping.DelayColumns(def)
 	for _, name := range possible {
 		if sampleHas(ctx, conn, def, pg.QuoteIdent(name)+" > now() + interval '1 minute'") {

@@ -3,12 +3,12 @@ package tablecheck
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -17,7 +17,7 @@ import (
 
 // generatedNotes reports the unpublished generated columns that a table's mapping does not require, but would send.
 // A column that the table's entry ignores is left out on purpose.
-func generatedNotes(cfg *config.Config, def *catalog.Definition) (list []*catalog.Error) {
+func generatedNotes(cfg *config.Config, def *catalog.Definition) (list []*problem.Error) {
 	if len(def.Generated) == 0 || publishedPlan(cfg, def) == nil { // other checks report a table that does not fit
 		return nil
 	}
@@ -26,7 +26,7 @@ func generatedNotes(cfg *config.Config, def *catalog.Definition) (list []*catalo
 	for i, column := range def.Generated {
 		if plan != nil && plan.Uses(len(def.Columns)+i) && !slices.Contains(entry.Ignore, column.Name) {
 			note := mapping.Generated(def.Table, column.Name, cfg.Postgres.Publication)
-			note.HintText += fmt.Sprintf("; or, to publish events without it, add ignore: [%s] to the table in postgres.tables", config.YAMLText(column.Name))
+			note.Fix = note.Fix.Or("or, to publish events without it, add ignore: [%s] to the table in postgres.tables", config.YAMLText(column.Name))
 			list = append(list, note)
 		}
 	}

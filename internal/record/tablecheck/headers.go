@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/record/event"
@@ -15,7 +16,7 @@ import (
 )
 
 // TraceWarnings reports a trace context that consumers do not get, with walpost's own mapping or a connector's.
-func TraceWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) []*catalog.Error {
+func TraceWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) []*problem.Error {
 	defs, err := catalog.FindTables(ctx, conn, tables)
 	if err != nil || len(defs) == 0 {
 		return nil
@@ -31,7 +32,7 @@ func TraceWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tabl
 				return nil
 			}
 			if configured == "" && mapping.IsTraceColumn(c.Name) && !slices.Contains(entry.Ignore, c.Name) {
-				return []*catalog.Error{tableProblem(fmt.Sprintf("the trace context in column %s of table %s is not decoded, so traces may end at the outbox", c.Name, t),
+				return []*problem.Error{tableProblem(fmt.Sprintf("the trace context in column %s of table %s is not decoded, so traces may end at the outbox", c.Name, t),
 					"if the column has Java properties rather than a plain traceparent, set records.trace_column: "+config.YAMLText(c.Name))}
 			}
 		}
@@ -39,11 +40,11 @@ func TraceWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tabl
 	if configured == "" {
 		return nil
 	}
-	return []*catalog.Error{tableProblem("no outbox table has the trace column "+configured, "correct records.trace_column; the name is case sensitive")}
+	return []*problem.Error{tableProblem("no outbox table has the trace column "+configured, "correct records.trace_column; the name is case sensitive")}
 }
 
 // headerNotes reports the configured headers that no row of a table can provide.
-func headerNotes(cfg *config.Config, t config.Table, plan *event.Plan) (notes []*catalog.Error) {
+func headerNotes(cfg *config.Config, t config.Table, plan *event.Plan) (notes []*problem.Error) {
 	values := cfg.HeaderValuesOf(t)
 	for i, h := range values {
 		parts, _ := template.ParseValue(h.Value)

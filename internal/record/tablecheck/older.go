@@ -3,7 +3,6 @@ package tablecheck
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
@@ -20,13 +20,13 @@ import (
 )
 
 // olderRowsWarnings reports what the relay's first start would do with rows that an earlier relay has published or cancelled.
-func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition) []*catalog.Error {
+func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition) []*problem.Error {
 	if rows.PlanOf(cfg, def) == nil {
 		return nil
 	}
 	condition, err := mapping.SnapshotCondition(ctx, conn, cfg, def)
-	if invalid, ok := errors.AsType[*catalog.Error](err); ok {
-		return []*catalog.Error{invalid}
+	if invalid, ok := catalog.Definite(err); ok {
+		return []*problem.Error{invalid}
 	}
 	if condition != "" && cfg.Source != config.SourcePoll {
 		return conditionWarnings(ctx, conn, def, condition)
@@ -61,7 +61,7 @@ func olderRowsWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 		hint = "let the old relay publish the waiting rows, and then start with --snapshot none"
 	}
 	text := fmt.Sprintf("another relay seems to track the rows of table %s%s: %s", def.Table, evidence, effect)
-	return []*catalog.Error{tableProblem(text, hint)}
+	return []*problem.Error{tableProblem(text, hint)}
 }
 
 // mayHaveMarkedRows reports whether a table has rows, and updates that may be another relay's marks. A table that
@@ -76,7 +76,7 @@ func mayHaveMarkedRows(ctx context.Context, conn *pgx.Conn, cfg *config.Config, 
 }
 
 // conditionWarnings reports that a snapshot condition excludes rows, and that it includes rows which seem to be settled.
-func conditionWarnings(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, condition string) (list []*catalog.Error) {
+func conditionWarnings(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, condition string) (list []*problem.Error) {
 	if sampleHas(ctx, conn, def, condition+" is not true") {
 		list = append(list, tableProblem(
 			fmt.Sprintf("of the older rows of table %s, --snapshot initial publishes only those that meet its snapshot_condition %s", def.Table, condition),

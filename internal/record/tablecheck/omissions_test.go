@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/testkit"
@@ -104,7 +105,7 @@ func TestGeneratedOptionalColumns(t *testing.T) {
 			if err := CheckFirstUse(t.Context(), conn, cfg, []catalog.Table{def.Table}); errors.Is(err, catalog.ErrTable) != (c.refused && slot == "unused") {
 				t.Errorf("%+v, %s: %v", c, slot, err)
 			}
-			warned := slices.ContainsFunc(Notes(cfg, def), func(note *catalog.Error) bool { return strings.Contains(note.HintText, "publish_generated_columns") })
+			warned := slices.ContainsFunc(Notes(cfg, def), func(note *problem.Error) bool { return strings.Contains(note.Hint(), "publish_generated_columns") })
 			if warned != c.refused {
 				t.Errorf("%+v, %s: warned = %t", c, slot, warned)
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/slot/catalog"
@@ -14,9 +15,9 @@ import (
 
 // Warnings lists what works but is probably not intended in walpost's own mapping of the outbox tables. These
 // are no errors: not every consumer reads ids and headers.
-func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (list []*catalog.Error) {
+func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (list []*problem.Error) {
 	warn := func(text, hint string) {
-		list = append(list, &catalog.Error{Kind: catalog.ErrTable, Text: text, HintText: hint})
+		list = append(list, &problem.Error{Kind: catalog.ErrTable, Text: text, Fix: problem.Plain(hint)})
 	}
 	warned := make(map[string]bool)
 	hasOldRelay := false
@@ -25,7 +26,7 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 	for _, def := range defs {
 		first := len(list)
 		t, _ := cfg.Postgres.Table(def.Schema, def.Name)
-		var older []*catalog.Error
+		var older []*problem.Error
 		if hasOpenRows {
 			older = olderRowsWarnings(ctx, conn, cfg, def)
 		}
@@ -48,8 +49,8 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 
 // OncePerEntry removes the warnings about a table that were given for another table of the same pattern, and adds the rest
 // to warned.
-func OncePerEntry(warned map[string]bool, t config.Table, warnings []*catalog.Error) []*catalog.Error {
-	return slices.DeleteFunc(warnings, func(w *catalog.Error) bool {
+func OncePerEntry(warned map[string]bool, t config.Table, warnings []*problem.Error) []*problem.Error {
+	return slices.DeleteFunc(warnings, func(w *problem.Error) bool {
 		key := strings.ReplaceAll(w.Text, t.String(), t.EntryName())
 		repeated := warned[key]
 		warned[key] = true

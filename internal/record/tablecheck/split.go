@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/template"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -19,11 +20,11 @@ const splitHint = "route by aggregate type; or, if consumers need no order, use 
 
 // splitWarnings reports a routing that spreads the events of an aggregate over topics. sampled is the result of
 // route.Sample.Split.
-func splitWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table, sampled string) []*catalog.Error {
+func splitWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table, sampled string) []*problem.Error {
 	if sampled == "" && (!routesByEventType(cfg) || !hasAggregates(ctx, conn, cfg, tables)) {
 		return nil
 	}
-	return []*catalog.Error{tableProblem(fmt.Sprintf("an aggregate's events lose their order across topics (%s): "+
+	return []*problem.Error{tableProblem(fmt.Sprintf("an aggregate's events lose their order across topics (%s): "+
 		"consumers that check versions skip some as stale, or wait for others", cmp.Or(sampled, "the topic template depends on the event type")), splitHint)}
 }
 

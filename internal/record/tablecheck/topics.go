@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -23,8 +24,8 @@ import (
 type TopicReport struct {
 	Topics   []string
 	Routes   string         // the values with their topics; empty if no row has one
-	Illegal  *catalog.Error // names the values that give no legal topic; nil if there are none
-	Warnings []*catalog.Error
+	Illegal  *problem.Error // names the values that give no legal topic; nil if there are none
+	Warnings []*problem.Error
 }
 
 // ReviewTopics routes a sample of the configured tables with walpost's own topic template.
@@ -60,8 +61,8 @@ func ReviewTopics(ctx context.Context, conn *pgx.Conn, cfg *config.Config, table
 	return report, nil
 }
 
-func tableProblem(text, hint string) *catalog.Error {
-	return &catalog.Error{Kind: catalog.ErrTable, Text: text, HintText: hint}
+func tableProblem(text, hint string) *problem.Error {
+	return &problem.Error{Kind: catalog.ErrTable, Text: text, Fix: problem.Plain(hint)}
 }
 
 func fixHint(cfg *config.Config, sample *route.Sample) string {

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
@@ -17,7 +18,7 @@ import (
 
 // UnsentIndexWarnings reports the unique indexes that admit one unsent row for each key. It skips a table whose catalog
 // cannot be read, which other checks report.
-func UnsentIndexWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (list []*catalog.Error) {
+func UnsentIndexWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (list []*problem.Error) {
 	indexes, _ := mapping.UnsentIndexes(ctx, conn, readableTables(ctx, conn, tables), cfg.Postgres.MarkColumn)
 	for _, index := range indexes {
 		list = append(list, tableProblem(

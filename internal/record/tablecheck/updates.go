@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
@@ -50,7 +51,7 @@ func CountUpdates(ctx context.Context, conn *pgx.Conn, cfg *config.Config, table
 
 // UpdateWarning names the tables in a result of CountUpdates, except those in which a polling relay marks rows. It
 // returns nil if none is left.
-func UpdateWarning(ctx context.Context, conn *pgx.Conn, counts map[string]int64) *catalog.Error {
+func UpdateWarning(ctx context.Context, conn *pgx.Conn, counts map[string]int64) *problem.Error {
 	tables := slices.DeleteFunc(slices.Sorted(maps.Keys(counts)), func(table string) bool { return MarkedByPolling(ctx, conn, table) })
 	if len(tables) == 0 {
 		return nil

@@ -49,7 +49,7 @@ func uniquenessOf(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, 
 
 // IDWarnings returns a warning for each table whose event ids have no unique index, or can recur. It suits a connector,
 // for which MappingWarnings does not run.
-func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (list []*catalog.Error) {
+func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (list []*problem.Error) {
 	byName, err := outbox.IDsOf(ctx, conn)
 	if err != nil || outbox.NoID {
 		return nil
@@ -58,14 +58,14 @@ func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (lis
 		switch ids, exists := byName[table]; {
 		case !exists:
 		case !ids.Indexed:
-			list = append(list, &catalog.Error{
+			list = append(list, &problem.Error{
 				Kind: catalog.ErrTable, Text: fmt.Sprintf("the event id of table %s has no unique index: %s", table, copiesAreSent),
-				HintText: "if each event has its own id, create a unique index on that column and any partition key",
+				Fix: problem.Plain("if each event has its own id, create a unique index on that column and any partition key"),
 			})
 		case ids.Kind() == sink.ReusedIDs:
-			list = append(list, &catalog.Error{
+			list = append(list, &problem.Error{
 				Kind: catalog.ErrTable, Text: fmt.Sprintf("the event id of table %s is also the key, and can recur once its row is deleted: %s", table, copiesAreSent),
-				HintText: "if each event has its own random UUID, give that column the default gen_random_uuid(), and the table a timestamptz column that defaults to now()",
+				Fix: problem.Plain("if each event has its own random UUID, give that column the default gen_random_uuid(), and the table a timestamptz column that defaults to now()"),
 			})
 		}
 	}
@@ -73,11 +73,11 @@ func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (lis
 }
 
 // idIsKey is the error for a table whose events have the id of their aggregate.
-func idIsKey(def *catalog.Definition, id string) *catalog.Error {
-	return &catalog.Error{
-		Kind:     catalog.ErrTable,
-		Text:     fmt.Sprintf("table %s: column %s is both the event's id and the aggregate's id, and no index proves it unique: %s", def.Table, id, idsAreRepeats),
-		HintText: "map id to a column that is different for each event; if this column is unique, give it a unique index",
+func idIsKey(def *catalog.Definition, id string) *problem.Error {
+	return &problem.Error{
+		Kind: catalog.ErrTable,
+		Text: fmt.Sprintf("table %s: column %s is both the event's id and the aggregate's id, and no index proves it unique: %s", def.Table, id, idsAreRepeats),
+		Fix:  problem.Plain("map id to a column that is different for each event; if this column is unique, give it a unique index"),
 	}
 }
 
@@ -105,13 +105,13 @@ func CheckIDs(cfg *config.Config) func(context.Context, *pgx.Conn, *catalog.Defi
 
 // MappingWarnings returns the problems of a table that the relay can publish, but whose events would be
 // quarantined or misread by consumers. Checks that fail to run are skipped.
-func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition) (list []*catalog.Error) {
+func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, def *catalog.Definition) (list []*problem.Error) {
 	plan := rows.PlanOf(cfg, def)
 	if plan == nil {
 		return nil
 	}
 	warn := func(text string, hint *problem.Remedy) {
-		list = append(list, &catalog.Error{Kind: catalog.ErrTable, Text: text, Fix: hint})
+		list = append(list, &problem.Error{Kind: catalog.ErrTable, Text: text, Fix: hint})
 	}
 	id, key := plan.Columns().ID, plan.Columns().AggregateID
 	unique, err := uniquenessOf(ctx, conn, def, id)
@@ -150,7 +150,7 @@ func MappingWarnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, de
 }
 
 // KeyWarnings returns a warning for each table in which a connector's key column is unique.
-func KeyWarnings(ctx context.Context, conn *pgx.Conn, tables []catalog.Table, key string) (list []*catalog.Error) {
+func KeyWarnings(ctx context.Context, conn *pgx.Conn, tables []catalog.Table, key string) (list []*problem.Error) {
 	for _, def := range readableTables(ctx, conn, tables) {
 		if unique := mapping.UniqueKey(ctx, conn, def, key); unique != nil {
 			list = append(list, unique)
@@ -160,12 +160,12 @@ func KeyWarnings(ctx context.Context, conn *pgx.Conn, tables []catalog.Table, ke
 }
 
 // topicWarnings returns what the topic template needs and a table does not provide.
-func topicWarnings(cfg *config.Config, def *catalog.Definition, plan *event.Plan) (list []*catalog.Error) {
+func topicWarnings(cfg *config.Config, def *catalog.Definition, plan *event.Plan) (list []*problem.Error) {
 	warn := func(what, cure string) {
-		list = append(list, &catalog.Error{
-			Kind:     catalog.ErrTable,
-			Text:     fmt.Sprintf("table %s provides no %s, which the topic template needs: none of its events can be published", def.Table, what),
-			HintText: "correct the topic template, or " + cure + " of the table in the configuration",
+		list = append(list, &problem.Error{
+			Kind: catalog.ErrTable,
+			Text: fmt.Sprintf("table %s provides no %s, which the topic template needs: none of its events can be published", def.Table, what),
+			Fix:  problem.Plain("correct the topic template, or " + cure + " of the table in the configuration"),
 		})
 	}
 	parts, _ := template.ParseTopic(cfg.Topic) // package route reports its faults
@@ -206,7 +206,7 @@ func meantHeader(name string) string {
 }
 
 // Notes returns what the records of a configured table lack.
-func Notes(cfg *config.Config, def *catalog.Definition) []*catalog.Error {
+func Notes(cfg *config.Config, def *catalog.Definition) []*problem.Error {
 	plan := publishedPlan(cfg, def)
 	entry, ok := cfg.Postgres.Table(def.Schema, def.Name)
 	if plan == nil || !ok {

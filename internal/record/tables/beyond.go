@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
@@ -46,11 +47,11 @@ func (b Beyond) CheckSnapshot(ctx context.Context, conn *pgx.Conn, outbox []cata
 	if len(omitted) == 0 {
 		return nil
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrUnfit,
 		Text: "the connector's snapshot includes the rows of " + words.FirstNames(catalog.TableNames(omitted)) + ", but walpost's snapshot reads only outbox tables",
-		HintText: "if consumers need these rows, let Debezium finish its snapshot before walpost takes over; " +
-			"otherwise set snapshot.include.collection.list to the outbox tables (" + words.FirstNames(catalog.TableNames(outbox)) + ")",
+		Fix: problem.Plain("if consumers need these rows, let Debezium finish its snapshot before walpost takes over; " +
+			"otherwise set snapshot.include.collection.list to the outbox tables (" + words.FirstNames(catalog.TableNames(outbox)) + ")"),
 	}
 }
 

@@ -2,7 +2,6 @@ package tables
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -109,7 +108,7 @@ func (o *Outbox) readFacts(ctx context.Context, conn *pgx.Conn, p *catalog.Publi
 		} else if lacks[t.Table] && !allWritable {
 			t.obstacle = checkWritable(ctx, conn, p, []catalog.Table{t.Table})
 		}
-		if _, definite := errors.AsType[*catalog.Error](t.obstacle); t.obstacle != nil && !definite {
+		if _, definite := catalog.Definite(t.obstacle); t.obstacle != nil && !definite {
 			return nil, t.obstacle
 		}
 		tables[i] = t

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/event"
@@ -86,9 +87,9 @@ func (m *ownMapping) Match(ctx context.Context, conn *pgx.Conn) (Found, error) {
 	}
 	CheckOwners(ctx, conn, found.Outbox)
 	if len(found.Outbox) == 0 && len(m.cfg.Postgres.Named()) == 0 {
-		found.Invalid = &catalog.Error{
+		found.Invalid = &problem.Error{
 			Kind: ErrNoTable, Text: "no table matches " + m.cfg.Postgres.Tables[0].String(),
-			HintText: "create the first outbox table, or correct postgres.tables: * stands for any characters, and names are case sensitive",
+			Fix: problem.Plain("create the first outbox table, or correct postgres.tables: * stands for any characters, and names are case sensitive"),
 		}
 	}
 	return found, nil

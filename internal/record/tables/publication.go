@@ -37,12 +37,12 @@ func CheckOwners(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) {
 }
 
 // Refusals is pg.CheckSelected by table. The map is never nil.
-func Refusals(ctx context.Context, conn *pgx.Conn, tables []catalog.Table, deletes bool) (map[catalog.Table]*catalog.Error, error) {
-	names, refused := QuoteEach(tables), make(map[catalog.Table]*catalog.Error)
+func Refusals(ctx context.Context, conn *pgx.Conn, tables []catalog.Table, deletes bool) (map[catalog.Table]*problem.Error, error) {
+	names, refused := QuoteEach(tables), make(map[catalog.Table]*problem.Error)
 	byName, err := pg.CheckSelected(ctx, conn, names, deletes)
 	for i, name := range names {
 		if e := byName[name]; e != nil {
-			refused[tables[i]] = &catalog.Error{Kind: catalog.ErrTable, Text: e.Text, Fix: e.Remedy(), Err: e}
+			refused[tables[i]] = &problem.Error{Kind: catalog.ErrTable, Text: e.Text, Fix: e.Remedy(), Err: e}
 		}
 	}
 	return refused, err
@@ -69,7 +69,7 @@ func checkWritable(ctx context.Context, conn *pgx.Conn, p *catalog.Publication, 
 	if lacks == nil {
 		return err
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrPublication,
 		Text: fmt.Sprintf("%s: in publication %q, which publishes %s, the application's updates or deletes of it would fail", lacks, p.Name, p.Operations()),
 		Fix: problem.Do("give the table a replica identity, usually a primary key that is not deferrable").
@@ -139,7 +139,7 @@ func notPublished(ctx context.Context, conn *pgx.Conn, publication string, table
 	if unreadable {
 		hint = fmt.Sprintf("grant usage on schema %s to %s; grant select on %s to %[2]s; %[4]s", strings.Join(slices.Compact(schemas), ", "), role, Quoted(tables), hint)
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrPublication,
 		Text: fmt.Sprintf("the configuration selects %s, which publication %q does not include: these events are not published", list, publication),
 		Fix: problem.SQL(hint).

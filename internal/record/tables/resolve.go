@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rowchange"
@@ -81,9 +82,9 @@ func describe(ctx context.Context, conn *pgx.Conn, names []catalog.Table, delete
 		switch {
 		case t.Definition == nil:
 			t.State = Missing
-			t.Problem = &catalog.Error{
+			t.Problem = &problem.Error{
 				Kind: catalog.ErrTable, Text: "table " + name.String() + " does not exist",
-				HintText: "recreate the table, or correct the configuration; names are case sensitive",
+				Fix: problem.Plain("recreate the table, or correct the configuration; names are case sensitive"),
 			}
 		case refused[name] != nil:
 			t.State, t.Problem = Refused, refused[name]

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 	"github.com/walpost/walpost/slot/tablescan"
@@ -34,7 +35,7 @@ func (o *Outbox) Counted(ctx context.Context, conn *pgx.Conn, tables []catalog.T
 	return counted, nil
 }
 
-// Reused returns a catalog.Error if a sequence will repeat the ids of events that only Kafka has, or that are in a
+// Reused returns a problem.Error if a sequence will repeat the ids of events that only Kafka has, or that are in a
 // renamed outbox table.
 func (o *Outbox) Reused(ctx context.Context, conn *pgx.Conn, tables []catalog.Table) error {
 	lost, err := checkpoint.LastLostID(ctx, conn, o.Slot)
@@ -58,10 +59,10 @@ func (o *Outbox) Reused(ctx context.Context, conn *pgx.Conn, tables []catalog.Ta
 			return err
 		}
 		if sequence != "" && last < lost {
-			return &catalog.Error{
-				Kind:     catalog.ErrTable,
-				Text:     fmt.Sprintf("%s gives new events of %s the ids of events that only Kafka has, up to %d: consumers that deduplicate by id drop the new ones", sequence, t, lost),
-				HintText: goOnBehind(sequence, lost),
+			return &problem.Error{
+				Kind: catalog.ErrTable,
+				Text: fmt.Sprintf("%s gives new events of %s the ids of events that only Kafka has, up to %d: consumers that deduplicate by id drop the new ones", sequence, t, lost),
+				Fix:  problem.Plain(goOnBehind(sequence, lost)),
 			}
 		}
 		if sequence == "" {
@@ -75,10 +76,10 @@ func (o *Outbox) Reused(ctx context.Context, conn *pgx.Conn, tables []catalog.Ta
 			var given int64
 			err := conn.QueryRow(ctx, "select coalesce(max("+pg.QuoteIdent(c.Name)+")::bigint, 0) from "+pg.QuoteQualified(older.Schema, older.Name)).Scan(&given)
 			if err == nil && last < given {
-				return &catalog.Error{
-					Kind:     catalog.ErrTable,
-					Text:     fmt.Sprintf("%s gives new events of %s the ids of events of %s, up to %d: the relay and consumers that deduplicate by id drop the new ones", sequence, t, older, given),
-					HintText: goOnBehind(sequence, given),
+				return &problem.Error{
+					Kind: catalog.ErrTable,
+					Text: fmt.Sprintf("%s gives new events of %s the ids of events of %s, up to %d: the relay and consumers that deduplicate by id drop the new ones", sequence, t, older, given),
+					Fix:  problem.Plain(goOnBehind(sequence, given)),
 				}
 			}
 		}

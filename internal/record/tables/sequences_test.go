@@ -1,7 +1,6 @@
 package tables
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -21,7 +20,7 @@ func TestSequenceGoesOn(t *testing.T) {
 	conn := testkit.Connect(t, dsn)
 	o := outboxOf(config.Table{Schema: "public", Name: "Out"})
 	err := o.Reused(t.Context(), conn, o.Named)
-	reused, ok := errors.AsType[*catalog.Error](err)
+	reused, ok := catalog.Definite(err)
 	if !ok {
 		t.Fatalf("got %v, want the statement", err)
 	}

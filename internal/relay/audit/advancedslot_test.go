@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -64,7 +65,7 @@ func TestRowsStayWhileTheyAreCompared(t *testing.T) {
 // the comparison to the one that has it.
 func TestI9NothingCompared(t *testing.T) {
 	t.Parallel()
-	noRight := &catalog.Error{Kind: catalog.ErrDenied, Text: "read public.outbox_events"}
+	noRight := &problem.Error{Kind: catalog.ErrDenied, Text: "read public.outbox_events"}
 	for name, tt := range map[string]struct {
 		before health.Snapshot // the first hundred times
 		first  error

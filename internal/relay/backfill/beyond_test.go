@@ -12,7 +12,7 @@ func TestWithBeyond(t *testing.T) {
 	t.Parallel()
 	const beyond = "changes to public.customers"
 	lost := []checkpoint.Gap{{Reason: checkpoint.SlotLost}}
-	deleted := &problem.Error{Text: "rows were deleted", HintText: "compare"}
+	deleted := &problem.Error{Text: "rows were deleted", Fix: problem.Plain("compare")}
 	for name, test := range map[string]struct {
 		verdict Verdict
 		beyond  string

@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/slot"
-	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Prior is what is known before a replication session.
@@ -225,10 +225,10 @@ func (b *Prior) reconnect(found slot.Found) (Start, error) {
 	}
 	switch {
 	case b.SystemID != found.SystemID:
-		return Start{}, &catalog.Error{
-			Kind:     slot.ErrForeign,
-			Text:     fmt.Sprintf("the server belongs to another database cluster: system identifier %s, was %s", found.SystemID, b.SystemID),
-			HintText: "if the database was moved or upgraded on purpose, restart walpost",
+		return Start{}, &problem.Error{
+			Kind: slot.ErrForeign,
+			Text: fmt.Sprintf("the server belongs to another database cluster: system identifier %s, was %s", found.SystemID, b.SystemID),
+			Fix:  problem.Plain("if the database was moved or upgraded on purpose, restart walpost"),
 		}
 	case b.Stored != nil && (!b.ours() || b.Stored.Epoch < b.Claim.Epoch) && b.Claim.Instance != "":
 		return Start{}, &StartOverError{Moved: b.Stored.Epoch > b.Claim.Epoch, WentBack: b.Stored.Epoch < b.Claim.Epoch, Why: fmt.Sprintf(

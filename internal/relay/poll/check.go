@@ -81,13 +81,13 @@ func (c storedCursor) checkDatabase(ctx context.Context, conn *pgx.Conn, name st
 	if c.systemID == systemID {
 		differs = "same cluster, different OID"
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: slot.ErrForeign,
 		Text: fmt.Sprintf("cursor %q was created in another database (%s): its transaction ids may not be valid here", name, differs),
-		HintText: fmt.Sprintf("after pg_upgrade, or in a database created from a template, the ids remain valid: update walpost.poll_cursor set system_identifier = %s, "+
+		Fix: problem.Plain(fmt.Sprintf("after pg_upgrade, or in a database created from a template, the ids remain valid: update walpost.poll_cursor set system_identifier = %s, "+
 			"database_oid = (select oid from pg_database where datname = current_database()) where source = %s; "+
 			"update walpost.checkpoint set system_identifier = %[1]s, publication = '', "+
-			"written_by = pg_current_xact_id() where slot = %[2]s; after a dump they do not: %[3]s", pg.QuoteLiteral(systemID), pg.QuoteLiteral(name), afterDump),
+			"written_by = pg_current_xact_id() where slot = %[2]s; after a dump they do not: %[3]s", pg.QuoteLiteral(systemID), pg.QuoteLiteral(name), afterDump)),
 	}
 }
 
@@ -98,12 +98,12 @@ func needsPrimary(err error) error {
 	}
 	return &pg.Error{
 		Err: pg.ErrStandby, Text: "the server is a standby, but a polling relay must write its cursor",
-		HintText: "point --dsn at the primary, without target_session_attrs=standby",
+		Fix: problem.Plain("point --dsn at the primary, without target_session_attrs=standby"),
 	}
 }
 
 func otherMarks(name, madeWith, marks string) error {
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrUnfit, Text: fmt.Sprintf("cursor %q was created with --mark-column %q, not %q", name, madeWith, marks),
 		Fix: problem.Do("use the original --mark-column, or recreate the cursor: delete from walpost.poll_cursor where source = %s; "+
 			"then run %q, which records what may be missing", pg.QuoteLiteral(name), walpost.InitPoll),
@@ -111,10 +111,10 @@ func otherMarks(name, madeWith, marks string) error {
 }
 
 func foreignXIDsError(name string, at time.Time) error {
-	return &catalog.Error{
-		Kind:     slot.ErrForeign,
-		Text:     fmt.Sprintf("cursor %q has transaction ids of another server, as after a dump or logical replication: cannot determine which rows were published", name),
-		HintText: republishHint(at),
+	return &problem.Error{
+		Kind: slot.ErrForeign,
+		Text: fmt.Sprintf("cursor %q has transaction ids of another server, as after a dump or logical replication: cannot determine which rows were published", name),
+		Fix:  problem.Plain(republishHint(at)),
 	}
 }
 

@@ -30,7 +30,7 @@ func findTable(ctx context.Context, conn *pgx.Conn, opt Options) (*catalog.Defin
 	if err := catalog.Moved(ctx, conn, opt.Table); err != nil {
 		return nil, err
 	}
-	return nil, &catalog.Error{Kind: catalog.ErrTable, Text: "table " + opt.Table.String() + " does not exist",
+	return nil, &problem.Error{Kind: catalog.ErrTable, Text: "table " + opt.Table.String() + " does not exist",
 		Fix: problem.Do("name it with --table, or run %q", walpost.InitPoll.And(walpost.InitCreateTable))}
 }
 
@@ -99,7 +99,7 @@ func Columns(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, markC
 var seeTheTable = problem.Plain(`see "The table" in docs/polling.md`)
 
 func unpollable(def *catalog.Definition, reason string, fix *problem.Remedy) error {
-	return &catalog.Error{Kind: catalog.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: %s", def.Table, reason), Fix: fix}
+	return &problem.Error{Kind: catalog.ErrTable, Text: fmt.Sprintf("table %s cannot be polled: %s", def.Table, reason), Fix: fix}
 }
 
 // checkTx refuses a table in which a window could miss a row, or take two rows for one.

@@ -64,7 +64,7 @@ func Missing(ctx context.Context, conn *pgx.Conn, name string) error {
 			return otherNumber(name, other)
 		}
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrTable,
 		Text: fmt.Sprintf("there is no cursor %q in walpost.poll_cursor", name),
 		Fix:  problem.Do("run %q to create it", walpost.InitPoll),
@@ -80,7 +80,7 @@ func Renamed(ctx context.Context, conn *pgx.Conn, name, outbox string, table cat
 	if now, err := catalog.NameNow(ctx, conn, was); err != nil || now == table {
 		return err
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrUnfit, Text: fmt.Sprintf("cursor %q is for table %s", name, outbox),
 		Fix: problem.Do("use --table %s", shell.Quote(outbox)).
 			Or("if that table was renamed to %s: %s; for another table, create a separate cursor with %q",

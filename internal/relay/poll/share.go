@@ -20,9 +20,9 @@ func checkShareKey(opt Options, column string) error {
 	if _, _, shares := checkpoint.ShareOf(opt.Cursor); shares == 1 || column != "" {
 		return nil
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrTable, Text: "the rows of " + opt.Table.String() + " cannot be divided into shares without a mark column and an aggregate id column",
-		HintText: "set the mark column with --mark-column and the aggregate id column in postgres.tables",
+		Fix: problem.Plain("set the mark column with --mark-column and the aggregate id column in postgres.tables"),
 	}
 }
 
@@ -43,10 +43,10 @@ func CheckMarks(ctx context.Context, conn *pgx.Conn, name string, table catalog.
 		case same == cursor:
 			return otherNumber(name, other.Source)
 		default:
-			return &catalog.Error{
+			return &problem.Error{
 				Kind: catalog.ErrUnfit, Text: fmt.Sprintf("cursor %q already uses mark column %s of table %s: with a second cursor, each relay would publish only some of the rows", other.Source, column, table),
-				HintText: "to replace the other relay, reuse its cursor and quarantine: " + checkpoint.RelayFlags(other.Source) +
-					"; for a second relay that publishes all rows, add another mark column and set --mark-column to it",
+				Fix: problem.Plain("to replace the other relay, reuse its cursor and quarantine: " + checkpoint.RelayFlags(other.Source) +
+					"; for a second relay that publishes all rows, add another mark column and set --mark-column to it"),
 			}
 		}
 	}
@@ -57,7 +57,7 @@ func CheckMarks(ctx context.Context, conn *pgx.Conn, name string, table catalog.
 func otherNumber(name, other string) error {
 	cursor, _, of := checkpoint.ShareOf(name)
 	_, _, was := checkpoint.ShareOf(other)
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrUnfit, Text: fmt.Sprintf("cursor %q was created with --shares %d, not %d", cursor, was, of),
 		Fix: problem.Do("use --shares %d", was).
 			Or("To change the number: empty the quarantine, close all gaps, and stop all instances; "+
@@ -77,7 +77,7 @@ func checkFinished(ctx context.Context, conn *pgx.Conn, name string) error {
 		return pg.Describe(err)
 	}
 	_, _, was := checkpoint.ShareOf(other)
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrUnfit, Text: fmt.Sprintf("the number of shares cannot change: cursor %q has events in quarantine, or an open gap", other),
 		Fix: problem.Do("keep the old number with %q and %q; change it once %q reports no problem",
 			walpost.InitShares.With(was), walpost.RunShares.With(was), walpost.StatusShares.With(was)),

@@ -183,9 +183,9 @@ func (d Decisions) hasDiscardedPayload(ctx context.Context, store DecisionStore,
 func schemaIDDoubt(row Row) *event.Reject {
 	return &event.Reject{
 		EventID: row.name.ID, Table: row.name.Table,
-		Text: "an operator has discarded or replaced an event with this id, and walpost cannot determine whether this is the same event with another schema id",
-		Fix: problem.If("the application has written this event id only once", "run %q, since the earlier decision is about this row", walpost.Discard).
-			Else("Otherwise compare the row with that decision's entry in walpost.quarantine, and publish it with %q only if it is a new event", walpost.RetryEvent),
+		Err: problem.New("an operator has discarded or replaced an event with this id, and walpost cannot determine whether this is the same event with another schema id",
+			problem.If("the application has written this event id only once", "run %q, since the earlier decision is about this row", walpost.Discard).
+				Else("Otherwise compare the row with that decision's entry in walpost.quarantine, and publish it with %q only if it is a new event", walpost.RetryEvent)),
 	}
 }
 
@@ -193,9 +193,9 @@ func schemaIDDoubt(row Row) *event.Reject {
 func reusedIDDoubt(name checkpoint.EventName) *event.Reject {
 	return &event.Reject{
 		EventID: name.ID, Table: name.Table,
-		Text: "an operator has discarded an event with this id and content; the id has no unique index, so this may be another event",
-		Fix: problem.If("the earlier decision is about this row too", "run %q", walpost.Discard).
-			Else("Otherwise publish it with %q", walpost.RetryEvent),
+		Err: problem.New("an operator has discarded an event with this id and content; the id has no unique index, so this may be another event",
+			problem.If("the earlier decision is about this row too", "run %q", walpost.Discard).
+				Else("Otherwise publish it with %q", walpost.RetryEvent)),
 	}
 }
 
@@ -285,8 +285,8 @@ func sameEvent(entry *checkpoint.Quarantined, row Row) (bool, error) {
 	}
 	return false, &event.Reject{
 		EventID: entry.EventID, Table: entry.Table, LSN: c.LSN,
-		Text: "an operator has discarded a large row with this id, and walpost cannot determine whether this is the same row or a corrected one",
-		Fix: problem.Do("check the row in the outbox, then publish it with %q", walpost.Retry).
-			Or(`if it is unwanted, see "Replacing and discarding" in docs/quarantine.md`),
+		Err: problem.New("an operator has discarded a large row with this id, and walpost cannot determine whether this is the same row or a corrected one",
+			problem.Do("check the row in the outbox, then publish it with %q", walpost.Retry).
+				Or(`if it is unwanted, see "Replacing and discarding" in docs/quarantine.md`)),
 	}
 }

@@ -21,7 +21,7 @@ func (r *Result) ConditionWarning() *problem.Error {
 		return nil
 	}
 	return &problem.Error{
-		Text:     fmt.Sprintf("the retention condition keeps every expired row of %s (%d)", r.Table, kept.Rows),
-		HintText: "if nothing marks rows as finished any more, set retention.condition or the table's retention_condition to 'true'",
+		Text: fmt.Sprintf("the retention condition keeps every expired row of %s (%d)", r.Table, kept.Rows),
+		Fix:  problem.Plain("if nothing marks rows as finished any more, set retention.condition or the table's retention_condition to 'true'"),
 	}
 }

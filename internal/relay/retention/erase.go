@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -21,7 +22,7 @@ func (t *Table) LimitToAggregate(aggregateType, id string) {
 		t.Written = "now()"
 	}
 	if t.Refused == nil && t.AggregateID == "" {
-		t.Refused = &pg.Error{Text: "no column has the aggregate's id", HintText: "set the column aggregate_id in postgres.tables"}
+		t.Refused = &pg.Error{Text: "no column has the aggregate's id", Fix: problem.Plain("set the column aggregate_id in postgres.tables")}
 	}
 	t.aggregate = t.hasText(t.AggregateID, id)
 	if t.AggregateType != "" {

@@ -198,13 +198,13 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *catalog.Definit
 			made = append(made, def.Schema+"."+name)
 		}
 	}
-	e := &catalog.Error{Kind: catalog.ErrTable, Text: "create future partitions of " + def.String(), SQLState: pg.SQLState(err), Err: err}
-	switch e.SQLState {
+	e := &problem.Error{Kind: catalog.ErrTable, Text: "create future partitions of " + def.String() + ": " + err.Error(), Err: err}
+	switch pg.SQLState(err) {
 	case pgerrcode.LockNotAvailable:
-		e.HintText = "another session has a lock on the table: select * from pg_locks where relation = " + pg.QuoteLiteral(work.Table) + "::regclass"
+		e.Fix = problem.Plain("another session has a lock on the table: select * from pg_locks where relation = " + pg.QuoteLiteral(work.Table) + "::regclass")
 	case pgerrcode.QueryCanceled:
-		e.HintText = "PostgreSQL blocks writes while it scans the default partition, so walpost allows one second: " +
-			"create the partitions yourself, or give the default partition a check constraint that excludes their times"
+		e.Fix = problem.Plain("PostgreSQL blocks writes while it scans the default partition, so walpost allows one second: " +
+			"create the partitions yourself, or give the default partition a check constraint that excludes their times")
 	case pgerrcode.InsufficientPrivilege:
 		role := pg.QuoteIdent(s.Conn.Config().User)
 		e.Kind = catalog.ErrDenied

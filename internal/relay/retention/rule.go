@@ -3,7 +3,6 @@ package retention
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -123,7 +122,7 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 		p := &list[i]
 		if p.InDoubt == "" && slices.ContainsFunc(pollers, func(polled checkpoint.Polled) bool { return polled.Source == p.Slot }) {
 			err := catalog.CheckPolledSince(ctx, s.Conn, p.Publication)
-			if unchecked, definite := errors.AsType[*catalog.Error](err); definite {
+			if unchecked, definite := catalog.Definite(err); definite {
 				r.blocked, r.hint = unchecked.Text, unchecked.Remedy()
 				return r, nil
 			} else if err != nil {
@@ -145,7 +144,7 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 		left := false
 		if why == "" {
 			if left, err = s.publishes(ctx, p, t, &r); err != nil {
-				if _, definite := errors.AsType[*catalog.Error](err); !definite {
+				if _, definite := catalog.Definite(err); !definite {
 					return r, err
 				}
 				why, hint = err.Error(), problem.Do("the relay of slot %s checks this automatically", p.Slot).
@@ -264,7 +263,7 @@ func (s *Sweeper) publishes(ctx context.Context, p *checkpoint.Publisher, t *Tab
 		now, err = catalog.CheckPublicationSince(ctx, s.Conn, mark, []catalog.Table{def.Table})
 		return err
 	})
-	if _, definite := errors.AsType[*catalog.Error](err); definite && p.Slot != s.Slot && mark.Lacks(def.OID) {
+	if _, definite := catalog.Definite(err); definite && p.Slot != s.Slot && mark.Lacks(def.OID) {
 		return true, nil
 	}
 	if err != nil {

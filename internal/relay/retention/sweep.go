@@ -125,7 +125,7 @@ type Result struct {
 	Kept    map[Kept]*Count
 	// Timeless is set if nothing dates the table's rows, so that the times of an erasure's counts mean nothing.
 	Timeless bool
-	// Blocked says why no row can be deleted; HintText what to do about it.
+	// Blocked says why no row can be deleted; Fix what to do about it.
 	Blocked string
 	Fix     *problem.Remedy
 	// Gap and Slow name what keeps the rows that have that reason. Idle says what to do if that slot is not needed.
@@ -230,7 +230,7 @@ func busy(ctx context.Context, conn *pgx.Conn) error {
 	if who == "" {
 		return ErrBusy
 	}
-	return &pg.Error{Text: ErrBusy.Error() + ": " + who, HintText: hint, Err: ErrBusy}
+	return &pg.Error{Text: ErrBusy.Error() + ": " + who, Fix: problem.Plain(hint), Err: ErrBusy}
 }
 
 func (s *Sweeper) begin(ctx context.Context) error {
@@ -428,14 +428,14 @@ func (s *Sweeper) CheckPrivileges(ctx context.Context, tables []Table) error {
 	if err != nil || len(grants) == 0 {
 		return err
 	}
-	return &catalog.Error{Kind: catalog.ErrDenied, Text: "role " + role + " lacks the privileges to delete outbox rows", Fix: problem.SQL(strings.Join(grants, "; "))}
+	return &problem.Error{Kind: catalog.ErrDenied, Text: "role " + role + " lacks the privileges to delete outbox rows", Fix: problem.SQL(strings.Join(grants, "; "))}
 }
 
 // refused says which right is lacking.
 func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
-	e := &catalog.Error{Kind: catalog.ErrDenied, Text: "delete published rows of " + t.Def.String(), SQLState: pg.SQLState(err), Err: err}
-	switch {
-	case e.SQLState == pgerrcode.InsufficientPrivilege && !errors.Is(err, checkpoint.ErrNoStore):
+	e := &problem.Error{Kind: catalog.ErrDenied, Text: "delete published rows of " + t.Def.String() + ": " + err.Error(), Err: err}
+	switch state := pg.SQLState(err); {
+	case state == pgerrcode.InsufficientPrivilege && !errors.Is(err, checkpoint.ErrNoStore):
 		role, ways, failed := s.missingGrants(ctx, *t)
 		if failed != nil {
 			return errors.Join(err, failed)
@@ -447,7 +447,7 @@ func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
 			ways = append(ways, checkpoint.Grants(role)...) // its own tables are read in the same statement
 		}
 		e.Fix = problem.SQL(strings.Join(ways, "; "))
-	case e.SQLState == pgerrcode.ObjectNotInPrerequisiteState:
+	case state == pgerrcode.ObjectNotInPrerequisiteState:
 		e.Kind, e.Fix = catalog.ErrPublication,
 			problem.Do("a publication publishes deletes, for which the table needs a replica identity: alter publication ... set (publish = 'insert')")
 	default:

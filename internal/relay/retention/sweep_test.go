@@ -577,7 +577,7 @@ func TestRefusedRights(t *testing.T) {
 			s.Conn = testkit.Connect(t, p.dsn)
 			testkit.ExecOn(t, s.Conn, "set role "+role)
 			_, err := s.Sweep(t.Context(), p.tables())
-			denied, ok := errors.AsType[*catalog.Error](err)
+			denied, ok := catalog.Definite(err)
 			if !ok || denied.Hint() == "" {
 				t.Fatalf("%v: nothing says what to do", err)
 			}

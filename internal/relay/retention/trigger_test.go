@@ -2,7 +2,6 @@ package retention
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"sync"
 	"testing"
@@ -219,7 +218,7 @@ func TestTriggerKeepsRows(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := p.sweeper(false).Sweep(ctx, p.tables())
-	if kept, ok := errors.AsType[*catalog.Error](err); !ok || !strings.Contains(kept.Text, "keep_all") || kept.Hint() == "" {
+	if kept, ok := catalog.Definite(err); !ok || !strings.Contains(kept.Text, "keep_all") || kept.Hint() == "" {
 		t.Errorf("%v", err)
 	}
 }

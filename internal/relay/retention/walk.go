@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -265,9 +266,9 @@ func (w *walk) undeletable(ctx context.Context) error {
 	if err := w.Conn.QueryRow(ctx, keepingSQL, w.table.leaf.OID).Scan(&triggers); err != nil || triggers == "" {
 		return err
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrTable, Text: "rows of " + w.result.Table + " cannot be deleted: a trigger of " + name + " keeps them: " + triggers,
-		HintText: "make the trigger return OLD for published rows, or disable it: alter table " + name + " disable trigger NAME",
+		Fix: problem.Plain("make the trigger return OLD for published rows, or disable it: alter table " + name + " disable trigger NAME"),
 	}
 }
 

@@ -55,7 +55,7 @@ func (r outboxSource) Open(ctx context.Context, plan backfill.Plan, wait time.Du
 	if errors.Is(err, catalog.ErrInUse) && (pg.IsLocked(err) || pg.SQLState(err) == pgerrcode.QueryCanceled) {
 		return nil, backfill.ErrOlder
 	}
-	if _, definite := errors.AsType[*catalog.Error](err); definite {
+	if _, definite := catalog.Definite(err); definite {
 		// A table that was dropped, renamed or altered meanwhile must not fail the others.
 		if now, _ := r.resolveAt(ctx, at, plan.Selection); now != nil && !reflect.DeepEqual(now.read, m.read) {
 			return r.Open(ctx, plan, wait-time.Since(began))

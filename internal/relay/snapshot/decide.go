@@ -106,7 +106,7 @@ func (r *Reader) checkOthers(ctx context.Context, conn *pgx.Conn, mode string) e
 			return err
 		}
 		if info.Exists && !info.Active && info.Database == r.Hosts.Config().Database { // else this database is a copy
-			return &catalog.Error{
+			return &problem.Error{
 				Kind: catalog.ErrUnfit,
 				Text: fmt.Sprintf("slot %q does not exist, and walpost has published these tables from slot %q, which is now inactive", name, other.Slot),
 				Fix: problem.Do("use --slot %s to continue with the existing slot", shell.Quote(other.Slot)).
@@ -205,7 +205,7 @@ func (r *Reader) ask(ctx context.Context, conn *pgx.Conn, mode string, left left
 		hint = problem.Do("walpost's tables may have the answer, but this role cannot read them: as their owner, run %q", walpost.InitGrantRelay).
 			Or("Or %s", hint)
 	}
-	return 0, &catalog.Error{Kind: catalog.ErrUnfit, Text: fmt.Sprintf("slot %q exists, and %s (snapshot.mode=%s)", name, why, mode), Fix: hint}
+	return 0, &problem.Error{Kind: catalog.ErrUnfit, Text: fmt.Sprintf("slot %q exists, and %s (snapshot.mode=%s)", name, why, mode), Fix: hint}
 }
 
 // forgetSnapshot is the statement after which a snapshot is taken again.
@@ -215,7 +215,7 @@ func forgetSnapshot(name string) string {
 
 // missed is the error for a slot that is gone after walpost has published from it.
 func missed(name string, left *checkpoint.Checkpoint) error {
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: slot.ErrNotFound,
 		Text: fmt.Sprintf("slot %q does not exist, but walpost has published from it up to %s: events committed since then are not in Kafka", name, max(left.LSN, left.Began)),
 		Fix:  problem.Do("%q recreates it and backfills the missing events from the table; add --plan for a preview", walpost.Recover),
@@ -268,9 +268,9 @@ func fromDump(c *checkpoint.Checkpoint, systemID string) bool {
 }
 
 func (r *Reader) inUse() error {
-	return &catalog.Error{
-		Kind:     catalog.ErrInUse,
-		Text:     fmt.Sprintf("slot %q is in use, or was a moment ago", r.Config.Postgres.Slot),
-		HintText: "no action is needed: this instance waits for the slot",
+	return &problem.Error{
+		Kind: catalog.ErrInUse,
+		Text: fmt.Sprintf("slot %q is in use, or was a moment ago", r.Config.Postgres.Slot),
+		Fix:  problem.Plain("no action is needed: this instance waits for the slot"),
 	}
 }

@@ -44,11 +44,11 @@ func (r *Reader) checkFirstStart(ctx context.Context, conn *pgx.Conn, left left)
 	} else if !mayCreate {
 		fix = problem.Do("%q creates only the slot, because this role lacks CREATE on the database", walpost.InitNoTables)
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: slot.ErrNotFound,
 		Err:  checkpoint.ErrNoStore,
 		Text: fmt.Sprintf("slot %q does not exist, but publication %q does: without its tables, walpost cannot distinguish a first start from a lost slot",
-			name, r.Config.Postgres.Publication),
+			name, r.Config.Postgres.Publication) + ": " + checkpoint.ErrNoStore.Error(),
 		Fix: fix.Then("If a slot was lost, then start once with %q, which publishes the rows that Kafka lacks; events whose rows were deleted are lost", walpost.RunSnapshot),
 	}
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/internal/relay/retention"
-	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Job is the periodic cleanup beside one relay. Fill the exported fields.
@@ -191,7 +190,7 @@ func (j *Job) sweep(ctx context.Context, db *job.Conn, hurry bool) (slow bool, e
 				zap.Strings("dropped", r.Dropped))
 		}
 		if r.Blocked != "" && err == nil {
-			err = &catalog.Error{Text: r.Table + ": " + r.Blocked, Fix: r.Fix}
+			err = &problem.Error{Text: r.Table + ": " + r.Blocked, Fix: r.Fix}
 		}
 	}
 	if err == nil {

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
@@ -54,12 +55,12 @@ func TestCleanupKeptOffForLong(t *testing.T) {
 func TestFailureThatNeedsAnOperator(t *testing.T) {
 	t.Parallel()
 	for err, reported := range map[error]bool{
-		&catalog.Error{Kind: catalog.ErrDenied}:                true,
-		&catalog.Error{Kind: catalog.ErrPublication}:           true,
+		&problem.Error{Kind: catalog.ErrDenied}:                true,
+		&problem.Error{Kind: catalog.ErrPublication}:           true,
 		&pgconn.PgError{Code: pgerrcode.InsufficientPrivilege}: true,
 		&pg.Error{Fix: pg.UseDirectEndpoint}:                   true,
 		&pgconn.PgError{Code: pgerrcode.LockNotAvailable}:      false,
-		&catalog.Error{Text: "a replay is reading the table"}:  false,
+		&problem.Error{Text: "a replay is reading the table"}:  false,
 	} {
 		j := &Job{Config: &config.Config{}, Log: zap.NewNop()}
 		j.Config.Retention.Interval = 5 * time.Minute

@@ -69,7 +69,7 @@ func (j *Job) overdue() error {
 func staying(results []*retention.Result, since time.Time) *problem.Error {
 	for _, r := range results {
 		if c := r.Kept[retention.Undated]; c != nil {
-			return &problem.Error{Text: fmt.Sprintf("%d rows of %s are never deleted: %s", c.Rows, r.Table, retention.NoTime), HintText: retention.NoTimeHint}
+			return &problem.Error{Text: fmt.Sprintf("%d rows of %s are never deleted: %s", c.Rows, r.Table, retention.NoTime), Fix: problem.Plain(retention.NoTimeHint)}
 		}
 		if c := r.Kept[retention.InGap]; c != nil && c.Oldest.Before(since) {
 			return &problem.Error{Text: fmt.Sprintf("%d old rows of %s are not deleted: they may be missing in Kafka", c.Rows, r.Table), Fix: r.Gap}

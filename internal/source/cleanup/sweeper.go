@@ -42,7 +42,7 @@ func Tables(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox, cfg *con
 		}
 		found, ok := plan.(route.LookupPlan)
 		if !ok || found.Columns().ID == "" {
-			return nil, &catalog.Error{Kind: catalog.ErrTable, Text: "cannot determine which column of " + def.String() + " contains the event id", HintText: "set the id column in postgres.tables"}
+			return nil, &problem.Error{Kind: catalog.ErrTable, Text: "cannot determine which column of " + def.String() + " contains the event id", Fix: problem.Plain("set the id column in postgres.tables")}
 		}
 		c := found.Columns()
 		tables[i] = retention.Table{Def: def, ID: c.ID, AggregateType: c.AggregateType, AggregateID: c.AggregateID, NoID: outbox.NoID}

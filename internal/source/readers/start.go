@@ -113,7 +113,7 @@ func (g *Group) CheckDrained(ctx context.Context, conn *pgx.Conn) error {
 		if !r.Exists || !r.predates(&g.Own) || Connected(ctx, conn, r) || !r.lags(ctx, conn, &g.Own) {
 			continue
 		}
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrUnfit,
 			Text: fmt.Sprintf("%s has unpublished events from before %s was created, and newer events would overtake them", r, &g.Own),
 			Fix:  problem.Do("run %q, and start this relay again", walpost.Drain.For(g.Flags(r))),

@@ -22,7 +22,7 @@ import (
 type Report struct {
 	Items     []Item // the last one is the slot or a cursor
 	Grants    []Item
-	Warnings  []*catalog.Error
+	Warnings  []*problem.Error
 	StartLSN  string           // where a new slot begins
 	Gaps      []checkpoint.Gap // the open gaps, if this run may have added one
 	Older     int              // the rows before a new slot or cursor that no gap covers, up to MostOlder+1
@@ -157,7 +157,7 @@ func failed(doing string, err error) error {
 		described := pg.Describe(err)
 		return &pg.Error{Text: doing + ": " + described.Text, Fix: described.Remedy(), Err: err}
 	}
-	e := &catalog.Error{Kind: catalog.ErrServer, Text: doing, SQLState: cause.Code, Err: err, HintText: cause.Hint}
+	e := &problem.Error{Kind: catalog.ErrServer, Text: doing + ": " + err.Error(), Err: err, Fix: problem.Plain(cause.Hint)}
 	switch cause.Code {
 	case pgerrcode.InsufficientPrivilege:
 		e.Kind = catalog.ErrDenied
@@ -171,9 +171,10 @@ func failed(doing string, err error) error {
 // rolledBack is failed for a transaction. If that was the run's first, the remedy says that nothing was changed.
 func (a *applier) rolledBack(doing string, err error) error {
 	err = failed(doing, err)
-	e, ok := errors.AsType[*catalog.Error](err)
-	if ok && !a.committed && (e.Kind == catalog.ErrDenied || e.SQLState == pgerrcode.LockNotAvailable) {
+	e, ok := catalog.Definite(err)
+	if ok && !a.committed && (e.Kind == catalog.ErrDenied || pg.SQLState(err) == pgerrcode.LockNotAvailable) {
 		e.Fix = problem.Do("nothing was changed; %s", e.Remedy())
+		return e
 	}
 	return err
 }

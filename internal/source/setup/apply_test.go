@@ -13,11 +13,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
-	"github.com/walpost/walpost/slot/catalog"
 )
 
 // catalogSQL lists the objects of a database with their privileges, and the rows that init writes.
@@ -267,7 +267,7 @@ func TestDeclinedWarningCreatesNothing(t *testing.T) {
 	other := testkit.Unique("lake")
 	s.exec("create publication everything for all tables")
 	s.exec("select pg_create_logical_replication_slot('" + other + "', 'pgoutput')")
-	d.Confirm = func(warning *catalog.Error) error { return warning }
+	d.Confirm = func(warning *problem.Error) error { return warning }
 	_, err := Install(t.Context(), s.config, d)
 	if !strings.Contains(fmt.Sprint(err), other) || selectOne[bool](t, s.db, "select to_regnamespace('walpost') is not null") {
 		t.Fatalf("got %v, or the schema exists", err)

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
@@ -105,8 +106,8 @@ func (c *Conn) checkReplication(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	denial := pg.Describe(err)
-	return &catalog.Error{
-		Kind: catalog.ErrDenied, Text: denial.Text, SQLState: denial.SQLState, Err: denial,
+	return &problem.Error{
+		Kind: catalog.ErrDenied, Text: denial.Text, Err: denial,
 		Fix: denial.Remedy().Or("or have an administrator run the output of %q", walpost.InitPrint),
 	}
 }
@@ -173,9 +174,9 @@ func explainStandby(err error, steps []Step) error {
 }
 
 func needsPrimary(why string, cause error) error {
-	return &catalog.Error{
-		Kind: catalog.ErrServer, SQLState: pgerrcode.ReadOnlySQLTransaction, Err: cause,
-		Text:     "the server is a standby, and " + why,
-		HintText: "name the primary in --dsn as well as the standby",
+	return &problem.Error{
+		Kind: catalog.ErrServer, Err: cause,
+		Text: "the server is a standby, and " + why + ": " + cause.Error(),
+		Fix:  problem.Plain("name the primary in --dsn as well as the standby"),
 	}
 }

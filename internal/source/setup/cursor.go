@@ -101,7 +101,7 @@ func polledColumns(ctx context.Context, conn *pgx.Conn, t catalog.Table, markCol
 const droppedTablesSection = `see "When walpost's tables were dropped" in docs/troubleshooting.md`
 
 // touchedWarnings are for a table that may have been polled before.
-var touchedWarnings = map[Source]*catalog.Error{
+var touchedWarnings = map[Source]*problem.Error{
 	Marks: newError(catalog.ErrTable, "some rows are already marked and count as published. "+
 		"If walpost polled this table before, the rows that it had quarantined are marked but are not in Kafka",
 		"no action is needed if another program set the marks. "+

@@ -79,7 +79,7 @@ type Desired struct {
 	CheckTable func(*catalog.Definition) error
 	CheckIDs   func(context.Context, *pgx.Conn, *catalog.Definition) error
 	Progress   func(string)               // announces a long step
-	Confirm    func(*catalog.Error) error // gets a warning before any change, and can cancel the run
+	Confirm    func(*problem.Error) error // gets a warning before any change, and can cancel the run
 }
 
 // PublicationChange creates or extends the publication as a connector or a pattern requires.
@@ -101,8 +101,8 @@ func (d Desired) validate() error {
 	switch {
 	case !slices.Contains(Payloads[:], d.payload()):
 		return &pg.Error{
-			Text:     fmt.Sprintf("%q is not a supported payload type", d.Payload),
-			HintText: "choose one of " + strings.Join(Payloads[:], ", "),
+			Text: fmt.Sprintf("%q is not a supported payload type", d.Payload),
+			Fix:  problem.Plain("choose one of " + strings.Join(Payloads[:], ", ")),
 		}
 	case d.polls() && len(d.Tables) != 1:
 		return errors.New("polling requires exactly one table")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -68,7 +69,7 @@ func noteDefaultPrivileges(ctx context.Context, conn *pgx.Conn, d Desired, t cat
 }
 
 // exposureWarning names the tables that open roles can use.
-func exposureWarning(roles, exposed []string) *catalog.Error {
+func exposureWarning(roles, exposed []string) *problem.Error {
 	from := " from " + strings.Join(roles, ", ")
 	outboxes := slices.DeleteFunc(slices.Clone(exposed), func(name string) bool { return strings.HasPrefix(name, "walpost.") })
 	var where, revokes []string
@@ -78,11 +79,11 @@ func exposureWarning(roles, exposed []string) *catalog.Error {
 	if len(outboxes) < len(exposed) {
 		where, revokes = append(where, "the tables of schema walpost"), append(revokes, "revoke all on all tables in schema walpost"+from)
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrTable,
 		Text: "privileges on " + strings.Join(where, " and ") + " are granted to " + strings.Join(roles, ", ") +
 			": any client with such a role may be able to read events, or write events that reach Kafka",
-		HintText: "unless the application or the relay needs them: " + strings.Join(revokes, "; "),
+		Fix: problem.Plain("unless the application or the relay needs them: " + strings.Join(revokes, "; ")),
 	}
 }
 
@@ -98,7 +99,7 @@ select array(
    order by 1)`
 
 // dumpWarning leaves the grant for pg_dump to the operator, because the quarantine contains payloads.
-func dumpWarning(roles []string) *catalog.Error {
+func dumpWarning(roles []string) *problem.Error {
 	grant := fmt.Sprintf("grant usage on schema walpost to %[1]s; grant select on all tables in schema walpost to %[1]s; "+
 		"grant select on all sequences in schema walpost to %[1]s", strings.Join(roles, ", "))
 	text := "pg_dump of this database fails as role " + strings.Join(roles, " or ") + ", which cannot read everything in the schema walpost"

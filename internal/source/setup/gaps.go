@@ -40,7 +40,7 @@ func (p *planner) planSlotGaps() {
 		}
 		p.planGap(creating, gap)
 	case p.Connector && (relayStreams || !s.info.Active):
-		p.add(Step{Warning: &catalog.Error{
+		p.add(Step{Warning: &problem.Error{
 			Kind: catalog.ErrTable,
 			Text: fmt.Sprintf("slot %q is older than walpost's tables. If earlier ones were dropped, the events in their quarantine are not in Kafka", p.Slot),
 			Fix:  problem.Do("no action is needed if this database never had them. Otherwise delete no rows yet, and run %q while the relay runs", walpost.Verify),

@@ -180,9 +180,9 @@ func (a *applier) grant(ctx context.Context) error {
 		return failed(doing, err)
 	}
 	err = cmp.Or(err, a.notGranted)
-	return &catalog.Error{
-		Kind: catalog.ErrDenied, Text: doing, SQLState: pg.SQLState(err), Err: err,
-		HintText: "no privilege was granted; add --print, and have the owner of that object or an administrator run the SQL",
+	return &problem.Error{
+		Kind: catalog.ErrDenied, Text: doing + ": " + err.Error(), Err: err,
+		Fix: problem.Plain("no privilege was granted; add --print, and have the owner of that object or an administrator run the SQL"),
 	}
 }
 
@@ -219,7 +219,7 @@ func (p *planner) withConnectorGrants(create Step) []Step {
 func (a *applier) tryGrant(ctx context.Context) error {
 	if err := pg.Savepoint(ctx, a.primary, func() error { return a.grant(ctx) }); err != nil {
 		fix := problem.Do("if the relay uses another role than this command, run %q", walpost.InitGrantRelay)
-		a.step.Warning = &catalog.Error{Kind: catalog.ErrDenied, Text: "the connector's user cannot use walpost's tables", Err: err, Fix: fix}
+		a.step.Warning = &problem.Error{Kind: catalog.ErrDenied, Text: "the connector's user cannot use walpost's tables: " + err.Error(), Err: err, Fix: fix}
 	}
 	return nil
 }

@@ -153,13 +153,13 @@ func kind(name string) string {
 
 // describe explains to the operator of the slot or cursor name who can publish the neighbour's quarantined events.
 // begun says that name has a position of its own, and so needs nothing that the neighbour has not sent.
-func (n neighbour) describe(name string, begun bool) *catalog.Error {
+func (n neighbour) describe(name string, begun bool) *problem.Error {
 	events := fmt.Sprintf("%d events remain", n.Events)
 	if n.Events == 1 {
 		events = "1 event remains"
 	}
 	own := fmt.Sprintf("%s %q", kind(name), name)
-	e := &catalog.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("%s in the quarantine of %s %q, which ", events, kind(n.Slot), n.Slot)}
+	e := &problem.Error{Kind: slot.ErrNotFound, Text: fmt.Sprintf("%s in the quarantine of %s %q, which ", events, kind(n.Slot), n.Slot)}
 	switch {
 	case n.isOrphan():
 		e.Text += "was dropped: no relay publishes from that quarantine"
@@ -211,7 +211,7 @@ func CheckPredecessors(ctx context.Context, conn *pgx.Conn, name, topic string, 
 }
 
 // Stranded describes the quarantined events of the neighbours that no longer exist or have no relay.
-func Stranded(ctx context.Context, conn *pgx.Conn, name string, tables []catalog.Table) (list []*catalog.Error, err error) {
+func Stranded(ctx context.Context, conn *pgx.Conn, name string, tables []catalog.Table) (list []*problem.Error, err error) {
 	others, err := borrow(conn).neighbours(ctx, name, tables)
 	others = slices.DeleteFunc(others, func(n neighbour) bool { return n.Events == 0 })
 	if err != nil || len(others) == 0 {
@@ -257,7 +257,7 @@ func CheckKnown(ctx context.Context, conn *pgx.Conn, name string, tables []catal
 	for i := range list {
 		others[i] = fmt.Sprintf("%q", list[i].Slot)
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: slot.ErrNotFound, Text: fmt.Sprintf("slot %q never existed; walpost has published these tables from slot %s", name, strings.Join(others, ", ")),
 		Fix: problem.Do("select the existing one with %s, or run %q to create a slot with the new name",
 			checkpoint.RelayFlags(list[0].Slot), walpost.Init),

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -49,7 +50,7 @@ func (o *observer) readOtherReaders(ctx context.Context) error {
 	return nil
 }
 
-func (r otherReaders) warning() *catalog.Error {
+func (r otherReaders) warning() *problem.Error {
 	if len(r.publications) == 0 || len(r.slots) == 0 {
 		return nil
 	}
@@ -81,7 +82,7 @@ func (a *applier) confirm(context.Context) error {
 }
 
 // OtherReadersWarning returns the plan's warning about the readers of other slots than the named one, or nil.
-func OtherReadersWarning(ctx context.Context, conn *pgx.Conn, name string) (*catalog.Error, error) {
+func OtherReadersWarning(ctx context.Context, conn *pgx.Conn, name string) (*problem.Error, error) {
 	o := observer{Conn: borrow(conn), Desired: Desired{Slot: name}}
 	err := o.readOtherReaders(ctx)
 	return o.readers.warning(), err

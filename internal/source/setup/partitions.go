@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/slot/catalog"
@@ -48,7 +49,7 @@ func (k partitionKey) mayChange() bool {
 
 // movementWarnings names the partition keys that an update may change. PostgreSQL then moves the row, and logical
 // decoding reports an insert that cannot be told from a new event.
-func movementWarnings(keys []partitionKey) (warnings []*catalog.Error) {
+func movementWarnings(keys []partitionKey) (warnings []*problem.Error) {
 	reported := make(map[string]bool) // subpartitions usually repeat one key
 	for _, key := range keys {
 		if key.mayChange() && !reported[key.Column] {
@@ -72,7 +73,7 @@ select array(select distinct format('%I.%I', n.nspname, c.relname)
               order by 1)`
 
 // PartitionWarnings returns the ways in which logical decoding can repeat the events of a partitioned outbox.
-func PartitionWarnings(ctx context.Context, conn *pgx.Conn, outbox []catalog.Table) ([]*catalog.Error, error) {
+func PartitionWarnings(ctx context.Context, conn *pgx.Conn, outbox []catalog.Table) ([]*problem.Error, error) {
 	var r risks
 	err := r.readPartitions(ctx, conn, outbox)
 	return r.warnings(), err
@@ -85,14 +86,14 @@ func (r *risks) readPartitions(ctx context.Context, conn *pgx.Conn, outbox []cat
 
 // defaultPartitionWarning returns one warning for all default partitions. Rows leave one only by a delete and an
 // insert, and logical decoding cannot distinguish that insert from a new event.
-func defaultPartitionWarning(names []string) *catalog.Error {
+func defaultPartitionWarning(names []string) *problem.Error {
 	name := names[0]
 	if len(names) > 1 {
 		name += fmt.Sprintf(" (and %d more)", len(names)-1)
 	}
-	return &catalog.Error{
-		Kind:     catalog.ErrTable,
-		Text:     "the outbox has the default partition " + name + ": rows that are moved out of it by delete and insert, as pg_partman does, are published twice",
-		HintText: "create partitions ahead of time so that it stays empty, and do not move its rows (pg_partman's partition_data_* functions); consumers can drop the duplicates by id",
+	return &problem.Error{
+		Kind: catalog.ErrTable,
+		Text: "the outbox has the default partition " + name + ": rows that are moved out of it by delete and insert, as pg_partman does, are published twice",
+		Fix:  problem.Plain("create partitions ahead of time so that it stays empty, and do not move its rows (pg_partman's partition_data_* functions); consumers can drop the duplicates by id"),
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
@@ -42,7 +43,7 @@ const (
 // Step is one part of a plan. All its fields are optional.
 type Step struct {
 	Item
-	Warning *catalog.Error
+	Warning *problem.Error
 
 	phase   phase
 	comment string                                // Print writes it before sql
@@ -110,6 +111,6 @@ func (p *planner) checkServer() error {
 }
 
 // newError returns a refusal or a warning with a plain hint.
-func newError(kind error, text, hint string) *catalog.Error {
-	return &catalog.Error{Kind: kind, Text: text, HintText: hint}
+func newError(kind error, text, hint string) *problem.Error {
+	return &problem.Error{Kind: kind, Text: text, Fix: problem.Plain(hint)}
 }

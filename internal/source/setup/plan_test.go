@@ -194,10 +194,10 @@ func TestPlanSteps(t *testing.T) {
 
 func TestRiskWarnings(t *testing.T) {
 	t.Parallel()
-	of := func(r risks) []*catalog.Error { return r.warnings() }
+	of := func(r risks) []*problem.Error { return r.warnings() }
 	old := checkpoint.Neighbour{Slot: "old", Events: 2}
 	cursor := checkpoint.Neighbour{Slot: "old.poll", Events: 2}
-	for names, warnings := range map[string][]*catalog.Error{
+	for names, warnings := range map[string][]*problem.Error{
 		"--checks trigger":            of(risks{withoutTrigger: []string{"box"}}),
 		"revoke all on box from anon": of(risks{openRoles: []string{"anon"}, exposed: []string{"box"}}),
 		"schema walpost to shop":      of(risks{cannotDump: []string{"shop"}}),

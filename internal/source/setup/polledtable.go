@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
@@ -162,9 +163,9 @@ func (t polledTable) buildIndexes(ctx context.Context, conn *pgx.Conn, progress 
 	for _, statement := range statements {
 		_, err := conn.Exec(ctx, statement)
 		if code := pg.SQLState(err); code == pgerrcode.QueryCanceled || code == pgerrcode.LockNotAvailable {
-			return &catalog.Error{
-				Kind: catalog.ErrServer, Text: statement, SQLState: code, Err: err,
-				HintText: "run the command again on a direct connection: through a pooler, the role's timeouts apply to the build",
+			return &problem.Error{
+				Kind: catalog.ErrServer, Text: statement + ": " + err.Error(), Err: err,
+				Fix: problem.Plain("run the command again on a direct connection: through a pooler, the role's timeouts apply to the build"),
 			}
 		}
 		if err != nil {
@@ -233,7 +234,7 @@ func (p *planner) planTxComment() {
 	p.add(Step{phase: finishing, run: func(a *applier, ctx context.Context) error {
 		if err := execWithoutTimeout(ctx, a.primary, statement); err != nil {
 			const text = "could not add walpost's comment to the column tx, so no gap is recorded if walpost's tables are dropped"
-			a.step.Warning = &catalog.Error{Kind: catalog.ErrTable, Text: text, Err: err, HintText: "run this command again as the table's owner"}
+			a.step.Warning = &problem.Error{Kind: catalog.ErrTable, Text: text + ": " + err.Error(), Err: err, Fix: problem.Plain("run this command again as the table's owner")}
 		}
 		return nil
 	}})

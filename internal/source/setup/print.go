@@ -5,13 +5,13 @@ import (
 	"strings"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
-	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Script returns the SQL that installs d in a database of any state, and the warnings about running it.
-func Script(d Desired) (sql string, warnings []*catalog.Error, err error) {
+func Script(d Desired) (sql string, warnings []*problem.Error, err error) {
 	steps, err := Plan(d, nil)
 	if err != nil {
 		return "", nil, err

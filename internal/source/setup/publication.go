@@ -3,7 +3,6 @@ package setup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -146,7 +145,7 @@ func (p *planner) checkExtensible(missing catalog.Table) error {
 // more, because a failover is no time for tidying up.
 func (s publicationState) refusal(d Desired, used bool) error {
 	alter := "alter publication " + pg.QuoteIdent(d.Publication)
-	e := &catalog.Error{Kind: catalog.ErrPublication, Text: fmt.Sprintf("publication %q ", d.Publication)}
+	e := &problem.Error{Kind: catalog.ErrPublication, Text: fmt.Sprintf("publication %q ", d.Publication)}
 	switch {
 	case s.unfit != nil || s.found == nil || used || d.Source == Messages || d.allowsAnyContent():
 		return s.unfit
@@ -169,8 +168,9 @@ func (s publicationState) refusal(d Desired, used bool) error {
 // changePublication runs the step's statement, and fails before the commit if the relay would refuse the result.
 func (a *applier) changePublication(ctx context.Context, statement string, used bool) error {
 	err := a.runSQL(ctx)
-	if e, ok := errors.AsType[*catalog.Error](err); ok && e.Kind == catalog.ErrDenied {
+	if e, ok := catalog.Definite(err); ok && e.Kind == catalog.ErrDenied {
 		e.Fix = problem.Plain("nothing was changed; as the owner of the tables, with CREATE on the database, run: " + statement)
+		return e
 	}
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/poll"
@@ -23,7 +24,7 @@ type risks struct {
 }
 
 // Review returns the warnings about a finished installation, and adds notes to the report's tables.
-func Review(ctx context.Context, conn *pgx.Conn, d Desired, report *Report) ([]*catalog.Error, error) {
+func Review(ctx context.Context, conn *pgx.Conn, d Desired, report *Report) ([]*problem.Error, error) {
 	for i, t := range d.Tables { // they are the first items
 		if err := noteDefaultPrivileges(ctx, conn, d, t, &report.Items[i]); err != nil {
 			return nil, failed("check the default privileges on "+t.String(), err)
@@ -65,7 +66,7 @@ func (r *risks) read(ctx context.Context, conn *pgx.Conn, d Desired) (err error)
 	return r.readPartitions(ctx, conn, d.Tables)
 }
 
-func (r *risks) warnings() (list []*catalog.Error) {
+func (r *risks) warnings() (list []*problem.Error) {
 	for _, table := range r.withoutTrigger {
 		list = append(list, newError(catalog.ErrTable, "--checks trigger has no effect on the existing table "+table,
 			"see docs/reference/outbox-checks.md#converting-a-table"))
@@ -97,7 +98,7 @@ select array(
 
 // MarkIndexWarnings returns a warning if a table with a mark column lacks the index on its unmarked rows. walpost does
 // not create that index, because marks are for tables that it may not alter. It fails as CheckMarked does.
-func MarkIndexWarnings(ctx context.Context, conn *pgx.Conn, t catalog.Table, markColumn string) ([]*catalog.Error, error) {
+func MarkIndexWarnings(ctx context.Context, conn *pgx.Conn, t catalog.Table, markColumn string) ([]*problem.Error, error) {
 	columns, err := polledColumns(ctx, conn, t, markColumn)
 	if err != nil || markColumn == "" {
 		return nil, err
@@ -107,10 +108,10 @@ func MarkIndexWarnings(ctx context.Context, conn *pgx.Conn, t catalog.Table, mar
 	if err != nil || len(unindexed) == 0 {
 		return nil, failed("check the indexes of "+t.String(), err)
 	}
-	return []*catalog.Error{markIndexWarning(t, columns, markColumn, unindexed)}, nil
+	return []*problem.Error{markIndexWarning(t, columns, markColumn, unindexed)}, nil
 }
 
-func markIndexWarning(t catalog.Table, columns poll.Outbox, markColumn string, unindexed []string) *catalog.Error {
+func markIndexWarning(t catalog.Table, columns poll.Outbox, markColumn string, unindexed []string) *problem.Error {
 	definition := fmt.Sprintf(" (%s) where %s is null", pg.QuoteIfNeeded(columns.Number), pg.QuoteIfNeeded(markColumn))
 	hint := "create index concurrently on " + unindexed[0] + definition
 	if len(unindexed) > 1 {

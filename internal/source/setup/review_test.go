@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -16,7 +17,7 @@ import (
 )
 
 // review returns the note of the first table, and the warnings with their hints.
-func review(t *testing.T, conn *pgx.Conn, opt Desired, state Outcome) (note string, warnings []*catalog.Error) {
+func review(t *testing.T, conn *pgx.Conn, opt Desired, state Outcome) (note string, warnings []*problem.Error) {
 	t.Helper()
 	result := &Report{}
 	for _, table := range opt.Tables {

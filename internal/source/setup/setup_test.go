@@ -90,7 +90,7 @@ func needsPayload(def *catalog.Definition) error {
 	if slices.ContainsFunc(def.Columns, func(c catalog.Column) bool { return c.Name == "payload" }) {
 		return nil
 	}
-	return &pg.Error{Text: "table " + def.String() + ": no column payload", HintText: "map the columns"}
+	return &pg.Error{Text: "table " + def.String() + ": no column payload", Fix: problem.Plain("map the columns")}
 }
 
 func options(name string) Desired {

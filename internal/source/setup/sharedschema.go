@@ -51,7 +51,7 @@ func (l lockout) refusal(d Desired) error {
 			role, owner, fix, role, owner)
 	}
 	const text = "role %s may not use schema walpost, which all relays of this database share; its tables belong to role %s"
-	return &catalog.Error{Kind: catalog.ErrDenied, Text: fmt.Sprintf(text, role, owner), Fix: fix}
+	return &problem.Error{Kind: catalog.ErrDenied, Text: fmt.Sprintf(text, role, owner), Fix: fix}
 }
 
 // initOnBehalf returns the init command with which another role sets up what role has asked for.

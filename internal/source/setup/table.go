@@ -2,7 +2,6 @@ package setup
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/walpost/walpost/internal/base/problem"
@@ -70,7 +69,7 @@ func (p *planner) planTables() (err error) {
 			}
 		case missing && !p.script:
 			fix := problem.Do("create it with %q, or name the outbox table with --table; names are case sensitive", walpost.InitCreateTable)
-			return &catalog.Error{Kind: catalog.ErrTable, Text: "table " + t.String() + " does not exist", Fix: fix}
+			return &problem.Error{Kind: catalog.ErrTable, Text: "table " + t.String() + " does not exist", Fix: fix}
 		}
 		if p.Source == Window {
 			p.planTxColumn(t, &step)
@@ -83,7 +82,7 @@ func (p *planner) planTables() (err error) {
 // createTableSQL returns the library's statements for an outbox table, and closes the table to anonymous roles. It
 // refuses a table that the relay would then refuse.
 func (p *planner) createTableSQL(t catalog.Table) ([]string, error) {
-	if unfit, ok := errors.AsType[*catalog.Error](defaultDefinition(t, p.payload()).Check(p.CheckTable)); ok {
+	if unfit, ok := catalog.Definite(defaultDefinition(t, p.payload()).Check(p.CheckTable)); ok {
 		unfit.Fix = problem.Do("--create-table creates walpost's default columns: " +
 			"remove the table's columns and headers from the configuration, or create the table yourself")
 		return nil, unfit

@@ -28,10 +28,10 @@ func (f *Follower) StandbysJob(latest func() slot.Observation, seen func(wrong *
 		for i := range list {
 			if s := &list[i]; s.Wrong() {
 				if wrong++; wrong == 1 {
-					first = s.Address + ": " + s.Text
+					first = s.Address + ": " + s.Fault.Text
 				}
 				if first != told {
-					f.Log.Warn("the slot is not ready for failover on a standby", zap.String("standby", s.Address), zap.String("detail", s.Text), zap.String("hint", s.HintText))
+					f.Log.Warn("the slot is not ready for failover on a standby", zap.String("standby", s.Address), zap.String("detail", s.Fault.Text), zap.String("hint", s.Fault.Hint()))
 				}
 			}
 		}

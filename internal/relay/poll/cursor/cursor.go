@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
@@ -80,9 +81,9 @@ func (c *Cursor) Claim(ctx context.Context, initial bool) error {
 
 // InUseError returns the error for a lease that another instance has. The owner is empty if it is unknown.
 func (c *Cursor) InUseError(owner string) error {
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrInUse, Text: fmt.Sprintf("instance %s has the lease of cursor %q", cmp.Or(owner, "(unknown)"), c.Name),
-		HintText: "another instance is relaying; this one takes over when it stops, or within " + c.Lease.String() + " if it crashes",
+		Fix: problem.Plain("another instance is relaying; this one takes over when it stops, or within " + c.Lease.String() + " if it crashes"),
 	}
 }
 

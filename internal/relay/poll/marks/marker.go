@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/poll/cursor"
 	"github.com/walpost/walpost/internal/relay/poll/scan"
@@ -181,7 +182,7 @@ func (m *marker) explain(first cursor.Entry, cleared bool, err error) *pg.Error 
 	row := fmt.Sprintf("%s = %d", pg.QuoteIdent(m.table.Number), first.Number)
 	return &pg.Error{
 		Text: fmt.Sprintf("cannot mark published rows of %s, starting at the row with %s: %s", name, row, reason), Err: err,
-		HintText: fmt.Sprintf("check why this statement fails for the relay's role: update %s set %s = now() where %s; "+
-			"new rows are published until %d are unmarked", name, mark, row, maxEntries),
+		Fix: problem.Plain(fmt.Sprintf("check why this statement fails for the relay's role: update %s set %s = now() where %s; "+
+			"new rows are published until %d are unmarked", name, mark, row, maxEntries)),
 	}
 }

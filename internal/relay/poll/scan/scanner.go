@@ -2,7 +2,6 @@ package scan
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/poll/cursor"
 	"github.com/walpost/walpost/slot"
@@ -130,10 +130,10 @@ func (s *Scanner) Query(q Query) error {
 		s.SetTimeout(time.Since(sent))
 	}
 	if s.unprintable && len(s.Rows) == 0 { // continuing would skip the row
-		return &catalog.Error{
-			Kind:     catalog.ErrTable,
-			Text:     fmt.Sprintf("PostgreSQL cannot read the next row of %s, even without its values: a generated column may be too large", s.table.Table),
-			HintText: "select all columns of the newest rows, which shows the server's error; then shorten the row, or drop the generated column",
+		return &problem.Error{
+			Kind: catalog.ErrTable,
+			Text: fmt.Sprintf("PostgreSQL cannot read the next row of %s, even without its values: a generated column may be too large", s.table.Table),
+			Fix:  problem.Plain("select all columns of the newest rows, which shows the server's error; then shorten the row, or drop the generated column"),
 		}
 	}
 	s.CutShort = true
@@ -182,9 +182,9 @@ func (s *Scanner) run(q Query, values string, statementTimeout time.Duration, re
 		return cursor.ErrAnotherServer
 	case altered:
 		return &pg.Error{
-			Err:      slot.ErrAltered,
-			Text:     fmt.Sprintf("table %s, its sequence or its schema was altered, or another table has its name now", s.table.Table),
-			HintText: "no action is needed yet: the relay checks the table again and reports any problem",
+			Err:  slot.ErrAltered,
+			Text: fmt.Sprintf("table %s, its sequence or its schema was altered, or another table has its name now", s.table.Table),
+			Fix:  problem.Plain("no action is needed yet: the relay checks the table again and reports any problem"),
 		}
 	}
 	s.skew.Store(int64(time.Until(s.Before.At)))
@@ -220,7 +220,7 @@ func WithoutTimeouts(ctx context.Context, conn *pgx.Conn, f func() error) error 
 
 // describe explains an error of the server or the connection, and leaves ours unchanged.
 func describe(err error) error {
-	if _, ours := errors.AsType[*catalog.Error](err); ours || err == nil {
+	if _, ours := catalog.Definite(err); ours || err == nil {
 		return err
 	}
 	return pg.Describe(err)

@@ -39,10 +39,10 @@ func FindSequence(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, 
 	case err != nil:
 		return q, pg.Describe(err)
 	case column == "":
-		return q, &catalog.Error{
-			Kind:     catalog.ErrTable,
-			Text:     fmt.Sprintf("table %s cannot be polled: its sequence %s has a cache, so its values do not reflect the order of events", def.Table, q.name),
-			HintText: "alter sequence " + q.name + " cache 1; events that were written with the cache are published by their numbers, and can be out of order",
+		return q, &problem.Error{
+			Kind: catalog.ErrTable,
+			Text: fmt.Sprintf("table %s cannot be polled: its sequence %s has a cache, so its values do not reflect the order of events", def.Table, q.name),
+			Fix:  problem.Plain("alter sequence " + q.name + " cache 1; events that were written with the cache are published by their numbers, and can be out of order"),
 		}
 	}
 	return q, nil
@@ -119,7 +119,7 @@ func (t *Table) CheckOrder(ctx context.Context, conn *pgx.Conn, pending Pending)
 	if found, err := query(overtakingSQL, &overtaking); err != nil || !found {
 		return err
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrTable,
 		Text: fmt.Sprintf("sequence %s went back: the row of %s with the number %d is newer than that with %d, and would be published before it",
 			q.name, t.Table, overtaking, q.highest),
@@ -147,15 +147,15 @@ func (s *Scanner) WatchOrder(ctx context.Context, pending Pending) (err error) {
 func (t *Table) checkKey(key, previous int64) error {
 	switch key {
 	case math.MinInt64, math.MaxInt64:
-		return &catalog.Error{
-			Kind:     catalog.ErrTable,
-			Text:     fmt.Sprintf("a row of %s has the number %d, which its sequence cannot have generated: the relay is stalled at this row", t.Table, key),
-			HintText: "delete this row and insert it again without a number, so that the sequence assigns one",
+		return &problem.Error{
+			Kind: catalog.ErrTable,
+			Text: fmt.Sprintf("a row of %s has the number %d, which its sequence cannot have generated: the relay is stalled at this row", t.Table, key),
+			Fix:  problem.Plain("delete this row and insert it again without a number, so that the sequence assigns one"),
 		}
 	case previous:
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrTable, Text: fmt.Sprintf("two rows of %s have the sequence number %d: cannot determine their order", t.Table, key),
-			HintText: "delete one of the two rows and insert it again without a number, so that the sequence assigns one",
+			Fix: problem.Plain("delete one of the two rows and insert it again without a number, so that the sequence assigns one"),
 		}
 	}
 	return nil

@@ -97,11 +97,11 @@ func (r *Reader) scanStart(w *window) int64 {
 func (r *Reader) checkNumber(start position.Map, number int64) error {
 	switch {
 	case !start.Covers(number):
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrTable,
 			Text: fmt.Sprintf("new rows of %s have the numbers %d and %d, too far apart to both come from its sequence: "+
 				"the relay is stalled at these rows", r.table.Table, start.Key, number),
-			HintText: "delete the row whose number is far from the sequence's last_value and insert it again without a number, so that the sequence assigns one",
+			Fix: problem.Plain("delete the row whose number is far from the sequence's last_value and insert it again without a number, so that the sequence assigns one"),
 		}
 	case start.Exhausted():
 		return fmt.Errorf("the cursor is at position %d and has run out of positions for new rows", start.Position)
@@ -129,7 +129,7 @@ func (r *Reader) checkTransactions() error {
 // every snapshot, until one day they looked published.
 func AheadError(table catalog.Table) error {
 	change := "alter table " + pg.QuoteQualified(table.Schema, table.Name) + " alter tx type xid8 using " // no trigger refuses that
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrTable,
 		Text: "table " + table.String() + " has rows with transaction ids that this server has not reached, as after a dump: cannot determine whether they were published",
 		Fix: problem.Do("to publish them: %sleast(tx, pg_current_xact_id())", change).
