@@ -167,11 +167,10 @@ func (w Worker) Name() string {
 
 // Trouble is why the relay of a share is not ready.
 type Trouble struct {
-	Reason string `json:"reason"`
-	Detail string `json:"detail"`
-	Hint   string `json:"hint"`
-	// HintLayout lets walpost restore the steps and commands of Hint.
-	HintLayout problem.Layout `json:"hint_layout,omitempty"`
+	Reason    string        `json:"reason"`
+	Detail    string        `json:"detail"`
+	Hint      string        `json:"hint"`
+	HintSteps problem.Steps `json:"hint_steps,omitempty"`
 }
 
 // Workers is one instance's view of all instances that divide a cursor's shares.

@@ -22,9 +22,12 @@ const modulePath = "github.com/walpost/walpost/"
 // only from its own folder and from earlier ones. Tests and the test kit are exempt.
 var folderOrder = []string{
 	"outbox", "decoder", "internal/base", "internal/pg", "internal/kafka", "slot", "sink", "checkpoint",
-	"internal/config", "internal/record", "internal/debezium", "internal/relay", "internal/observe",
+	"internal/config", "internal/record", "internal/debezium", "internal/relay", rules, "internal/observe",
 	"internal/source", "internal/diagnose", "internal/wire", "internal/command", "internal/daemon",
 }
+
+// rules stands in folderOrder for the package internal/diagnose itself, which a relay applies to its own state.
+const rules = "internal/diagnose, without its subpackages"
 
 // mayImport says which of our packages a package may import. A package that is
 // not listed fails the test: what it may import has to be decided. No entry may go against folderOrder.
@@ -65,15 +68,15 @@ var mayImport = map[string][]string{
 	"internal/command": {
 		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
 		"internal/debezium/start", "internal/debezium/takeover", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/dedup",
-		"internal/observe/admin", "internal/observe/diagnosis", "internal/pg", "internal/pg/stored", "internal/record/rows",
+		"internal/observe/admin", "internal/diagnose", "internal/pg", "internal/pg/stored", "internal/record/rows",
 		"internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/continuity", "internal/relay/guard",
 		"internal/relay/health", "internal/source", "internal/source/readers", "internal/source/setup", "internal/wire", "sink", "slot",
 		"slot/catalog", "slot/tablescan",
 	},
-	"internal/command/checkcmd": {"internal/command", "internal/config", "internal/diagnose/check", "internal/observe/diagnosis", "internal/relay/health"},
+	"internal/command/checkcmd": {"internal/command", "internal/config", "internal/diagnose/check", "internal/relay/health"},
 	"internal/command/cleanupcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/pg", "internal/record/route",
-		"internal/relay/retention", "internal/source/cleanup",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose", "internal/diagnose/status", "internal/pg",
+		"internal/record/route", "internal/relay/retention", "internal/source/cleanup",
 	},
 	"internal/command/drill": {
 		"checkpoint", "internal/command/drill/judge", "internal/pg", "internal/source/setup", "outbox", "outbox/outboxkafka", "slot/catalog",
@@ -95,9 +98,9 @@ var mayImport = map[string][]string{
 		"internal/record/tables", "internal/wire",
 	},
 	"internal/command/initcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/debezium/start", "internal/observe/admin",
-		"internal/pg", "internal/record/event", "internal/record/rows", "internal/record/tablecheck", "internal/record/tables",
-		"internal/source", "internal/source/readers", "internal/source/setup", "slot", "slot/catalog",
+		"checkpoint", "internal/command", "internal/config", "internal/config/connection", "internal/debezium/start", "internal/diagnose",
+		"internal/pg", "internal/record/event", "internal/record/rows", "internal/record/tablecheck", "internal/record/tables", "internal/source",
+		"internal/source/readers", "internal/source/setup", "slot", "slot/catalog",
 	},
 	"internal/command/locatecmd": {
 		"checkpoint", "internal/command", "internal/command/quarantinecmd", "internal/config", "internal/config/connection", "internal/debezium",
@@ -106,26 +109,25 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/maintenancecmd": {"checkpoint", "internal/command", "internal/config", "internal/diagnose/status"},
 	"internal/command/peekcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/admin", "internal/observe/diagnosis",
-		"internal/record/event", "internal/record/rows", "sink", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose", "internal/diagnose/status", "internal/record/event",
+		"internal/record/rows", "sink", "slot",
 	},
 	"internal/command/probecmd": {"internal/command", "internal/config"},
 	"internal/command/quarantinecmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/kafka/codec", "internal/kafka/dedup", "internal/observe/diagnosis",
-		"internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/source/setup",
-		"outbox", "sink", "slot/catalog",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg",
+		"internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/source/setup", "outbox", "sink",
 	},
 	"internal/command/recovercmd": {
-		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection",
-		"internal/diagnose/status", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/observe/admin",
-		"internal/observe/diagnosis", "internal/observe/verify", "internal/pg", "internal/pg/stored", "internal/record/event",
-		"internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/backfill",
-		"internal/relay/continuity", "internal/relay/guard", "internal/relay/health", "internal/relay/quarantine", "internal/relay/snapshot",
-		"internal/source/setup", "internal/source/topology", "sink", "slot", "slot/catalog", "slot/tablescan",
+		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/diagnose",
+		"internal/diagnose/status", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/observe/verify",
+		"internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables",
+		"internal/relay", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/guard", "internal/relay/health",
+		"internal/relay/quarantine", "internal/relay/snapshot", "internal/source/setup", "internal/source/topology", "sink", "slot",
+		"slot/catalog", "slot/tablescan",
 	},
 	"internal/command/replaycmd": {
 		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",
-		"internal/observe/diagnosis", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows",
+		"internal/diagnose", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows",
 		"internal/record/tables", "internal/relay/quarantine", "internal/relay/retention", "internal/source/topology", "outbox", "sink", "slot",
 		"slot/catalog", "slot/tablescan",
 	},
@@ -133,21 +135,21 @@ var mayImport = map[string][]string{
 		"internal/command", "internal/config", "internal/pg", "internal/record/rows", "outbox", "slot/catalog",
 	},
 	"internal/command/slotcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/observe/diagnosis", "internal/pg",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/diagnose", "internal/pg",
 		"internal/pg/stored", "internal/relay/continuity", "internal/relay/guard", "internal/source", "internal/source/readers", "slot",
 		"slot/catalog",
 	},
 	"internal/command/statuscmd": {
-		"internal/command", "internal/config", "internal/observe/admin", "internal/observe/diagnosis", "internal/pg", "internal/relay/health",
-		"internal/source/startup", "slot", "slot/catalog",
+		"internal/command", "internal/config", "internal/diagnose", "internal/pg", "internal/relay/health", "internal/source/startup", "slot",
+		"slot/catalog",
 	},
 	"internal/command/takeovercmd": {
 		"checkpoint", "internal/command", "internal/command/comparecmd", "internal/config", "internal/config/connection", "internal/debezium",
-		"internal/debezium/takeover", "internal/observe/admin", "internal/observe/diagnosis", "internal/pg", "internal/record/tablecheck",
-		"internal/record/tables", "internal/source/setup", "slot", "slot/catalog",
+		"internal/debezium/takeover", "internal/diagnose", "internal/pg", "internal/record/tablecheck", "internal/record/tables",
+		"internal/source/setup", "slot", "slot/catalog",
 	},
 	"internal/command/verifycmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/observe/admin", "internal/observe/verify", "internal/pg",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose", "internal/observe/verify", "internal/pg",
 		"internal/record/mapping", "internal/source", "internal/wire", "sink", "slot/catalog",
 	},
 
@@ -159,7 +161,7 @@ var mayImport = map[string][]string{
 	"internal/daemon": {
 		"checkpoint", "internal/command", "internal/command/recovercmd", "internal/command/slotcmd", "internal/config",
 		"internal/config/connection", "internal/debezium", "internal/diagnose/page", "internal/diagnose/status", "internal/observe/admin",
-		"internal/observe/diagnosis", "internal/observe/tracing", "internal/pg", "internal/record/tables", "internal/relay",
+		"internal/diagnose", "internal/observe/tracing", "internal/pg", "internal/record/tables", "internal/relay",
 		"internal/relay/health", "internal/relay/job", "internal/wire", "slot", "slot/catalog",
 	},
 
@@ -194,21 +196,24 @@ var mayImport = map[string][]string{
 	},
 	"internal/debezium/transform": {"internal/debezium/javaregex", "internal/debezium/kafkaconnect"},
 
+	"internal/diagnose": {
+		"checkpoint", "internal/kafka/client", "internal/kafka/placement", "internal/pg", "internal/pg/stored", "internal/relay/guard",
+		"internal/relay/health", "internal/relay/retention", "sink", "slot", "slot/catalog",
+	},
 	"internal/diagnose/check": {
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
 		"internal/debezium/kafkaconnect", "internal/debezium/registry", "internal/debezium/start", "internal/debezium/transform",
-		"internal/kafka/client", "internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/observe/diagnosis",
+		"internal/diagnose", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/kafkafacts", "internal/kafka/placement",
 		"internal/pg", "internal/record/route", "internal/record/rowchange", "internal/record/tablecheck", "internal/record/tables",
-		"internal/relay", "internal/relay/health", "internal/source", "internal/source/routing", "internal/source/setup",
+		"internal/relay", "internal/relay/health", "internal/relay/poll", "internal/source", "internal/source/routing", "internal/source/setup",
 		"internal/source/topology", "sink", "slot", "slot/catalog",
 	},
 	"internal/diagnose/page": {
-		"checkpoint", "internal/diagnose/status", "internal/observe/admin", "internal/observe/diagnosis", "internal/pg", "internal/relay/guard",
-		"internal/relay/health",
+		"checkpoint", "internal/diagnose", "internal/diagnose/status", "internal/pg", "internal/relay/guard", "internal/relay/health",
 	},
 	"internal/diagnose/status": {
 		"checkpoint", "internal/config", "internal/config/connection", "internal/kafka/client", "internal/observe/admin",
-		"internal/observe/diagnosis", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay", "internal/relay/guard",
+		"internal/diagnose", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay", "internal/relay/guard",
 		"internal/relay/health", "internal/relay/job", "internal/source", "internal/source/readers", "internal/source/setup",
 		"internal/source/topology", "slot", "slot/catalog", "slot/tablescan",
 	},
@@ -221,12 +226,8 @@ var mayImport = map[string][]string{
 	"internal/kafka/placement":     {"internal/kafka/client", "internal/kafka/codec"},
 	"internal/kafka/responsecheck": {},
 
-	"internal/observe/admin": {"checkpoint", "internal/observe/diagnosis", "internal/observe/metrics", "internal/relay/health", "sink", "slot"},
-	"internal/observe/diagnosis": {
-		"checkpoint", "internal/kafka/client", "internal/kafka/kafkafacts", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
-		"internal/relay/guard", "internal/relay/health", "internal/relay/retention", "sink", "slot", "slot/catalog",
-	},
-	"internal/observe/metrics": {"internal/kafka/client", "internal/observe/diagnosis", "internal/relay/health", "sink", "slot"},
+	"internal/observe/admin":   {"internal/diagnose", "internal/observe/metrics", "internal/relay/health"},
+	"internal/observe/metrics": {"internal/kafka/client", "internal/diagnose", "internal/relay/health", "sink", "slot"},
 	"internal/observe/tracing": {"internal/config", "sink"},
 	"internal/observe/verify": {
 		"checkpoint", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route",
@@ -259,8 +260,8 @@ var mayImport = map[string][]string{
 		"internal/record/route", "internal/record/rowchange", "internal/record/rows", "sink", "slot/catalog", "slot/tablescan",
 	},
 	"internal/record/tablecheck": {
-		"checkpoint", "decoder", "internal/config", "internal/config/template", "internal/pg", "internal/record/event",
-		"internal/record/mapping", "internal/record/route", "internal/record/rows", "internal/record/tables", "slot", "slot/catalog",
+		"checkpoint", "decoder", "internal/config", "internal/config/template", "internal/pg", "internal/record/event", "internal/record/mapping",
+		"internal/record/route", "internal/record/rows", "internal/record/tables", "sink", "slot", "slot/catalog",
 	},
 
 	"internal/relay": {
@@ -313,18 +314,18 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/source": {
-		"checkpoint", "decoder", "internal/config", "internal/observe/admin", "internal/observe/diagnosis", "internal/observe/verify",
-		"internal/pg", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/continuity", "internal/relay/guard",
-		"internal/relay/health", "internal/relay/poll", "internal/source/setup", "slot", "slot/catalog",
+		"checkpoint", "decoder", "internal/config", "internal/diagnose", "internal/observe/verify", "internal/pg", "internal/record/rows",
+		"internal/record/tables", "internal/relay", "internal/relay/continuity", "internal/relay/guard", "internal/relay/health",
+		"internal/relay/poll", "internal/source/setup", "slot", "slot/catalog",
 	},
 	"internal/source/cleanup": {
-		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/mapping",
-		"internal/record/route", "internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/record/zone",
-		"internal/relay/health", "internal/relay/job", "internal/relay/retention", "sink", "slot/catalog",
+		"internal/config", "internal/diagnose", "internal/observe/metrics", "internal/pg", "internal/record/mapping", "internal/record/route",
+		"internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/record/zone", "internal/relay/health",
+		"internal/relay/job", "internal/relay/retention", "sink", "slot/catalog",
 	},
 	"internal/source/readers": {"checkpoint", "internal/pg", "internal/pg/stored", "slot", "slot/catalog"},
 	"internal/source/routing": {
-		"checkpoint", "decoder", "internal/config", "internal/kafka/client", "internal/observe/diagnosis", "internal/pg", "internal/pg/stored",
+		"checkpoint", "decoder", "internal/config", "internal/kafka/client", "internal/diagnose", "internal/pg", "internal/pg/stored",
 		"internal/record/route", "internal/record/rowchange", "internal/record/rows", "internal/record/tables", "internal/relay",
 		"internal/relay/health", "internal/relay/job", "sink", "slot/catalog",
 	},
@@ -332,30 +333,30 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/pg", "internal/pg/stored", "internal/record/tables", "internal/relay/continuity", "internal/relay/poll",
 		"outbox", "slot", "slot/catalog",
 	},
-	"internal/source/shares": {"checkpoint", "internal/config", "internal/observe/diagnosis", "internal/pg", "internal/relay", "internal/relay/health"},
+	"internal/source/shares": {"checkpoint", "internal/config", "internal/diagnose", "internal/pg", "internal/relay", "internal/relay/health"},
 	"internal/source/startup": {
 		"checkpoint", "internal/config", "internal/debezium/takeover", "internal/kafka/dedup", "internal/pg", "internal/pg/stored",
-		"internal/record/route", "internal/record/rows", "internal/record/tables", "internal/relay", "internal/relay/health",
-		"internal/relay/job", "internal/relay/snapshot", "internal/source/readers", "internal/source/setup", "internal/source/topology", "sink",
-		"slot", "slot/catalog",
+		"internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/record/tables", "internal/relay",
+		"internal/relay/health", "internal/relay/job", "internal/relay/snapshot", "internal/source/readers", "internal/source/setup",
+		"internal/source/topology", "sink", "slot", "slot/catalog",
 	},
 	"internal/source/topology": {
 		"checkpoint", "internal/config", "internal/kafka/client", "internal/pg", "internal/record/tables", "internal/relay",
 		"internal/relay/continuity", "internal/relay/health", "internal/relay/job", "internal/source", "sink", "slot", "slot/catalog",
 	},
 	"internal/source/watch": {
-		"internal/config", "internal/observe/admin", "internal/observe/metrics", "internal/pg", "internal/record/tablecheck",
-		"internal/relay/guard", "internal/relay/health", "internal/relay/job", "internal/source/topology", "slot", "slot/catalog",
+		"internal/config", "internal/diagnose", "internal/observe/metrics", "internal/pg", "internal/record/tablecheck", "internal/relay/guard",
+		"internal/relay/health", "internal/relay/job", "internal/source/topology", "slot", "slot/catalog",
 	},
 
 	"internal/wire": {
-		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/diagnose/status", "internal/kafka/codec",
-		"internal/kafka/dedup", "internal/kafka/placement", "internal/observe/admin", "internal/observe/diagnosis", "internal/observe/metrics",
-		"internal/observe/tracing", "internal/observe/verify", "internal/pg", "internal/pg/streaming", "internal/record/route",
-		"internal/record/rowchange", "internal/record/rows", "internal/record/tablecheck", "internal/record/tables", "internal/relay",
-		"internal/relay/audit", "internal/relay/health", "internal/relay/job", "internal/relay/poll", "internal/relay/quarantine",
-		"internal/relay/retention", "internal/relay/snapshot", "internal/source", "internal/source/cleanup", "internal/source/routing",
-		"internal/source/shares", "internal/source/startup", "internal/source/topology", "internal/source/watch", "sink", "slot", "slot/catalog",
+		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/diagnose", "internal/diagnose/status",
+		"internal/kafka/codec", "internal/kafka/dedup", "internal/kafka/placement", "internal/observe/metrics", "internal/observe/tracing",
+		"internal/observe/verify", "internal/pg", "internal/pg/streaming", "internal/record/route", "internal/record/rowchange",
+		"internal/record/rows", "internal/record/tablecheck", "internal/record/tables", "internal/relay", "internal/relay/audit",
+		"internal/relay/health", "internal/relay/job", "internal/relay/poll", "internal/relay/quarantine", "internal/relay/retention",
+		"internal/relay/snapshot", "internal/source", "internal/source/cleanup", "internal/source/routing", "internal/source/shares",
+		"internal/source/startup", "internal/source/topology", "internal/source/watch", "sink", "slot", "slot/catalog",
 	},
 }
 
@@ -367,7 +368,7 @@ var onlyIn = []struct {
 }{
 	{"github.com/segmentio/kafka-go", "the relay reaches Kafka through the sink and internal/kafka", []string{"sink", "outbox/outboxkafka", "internal/command/drill", "internal/kafka/..."}},
 	{"github.com/jackc/pglogrepl", "the replication protocol is the slot's; the others use its LSN type",
-		[]string{"internal/diagnose/status", "slot/...", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/outboxes", "internal/relay/progress", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/observe/admin", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/..."}},
+		[]string{"internal/diagnose/status", "slot/...", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/outboxes", "internal/relay/progress", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/diagnose", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/..."}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
 			"internal/config", // only for the type of connection settings
@@ -491,6 +492,9 @@ func TestImports(t *testing.T) {
 func TestImportsFollowFolderOrder(t *testing.T) {
 	t.Parallel()
 	rank := func(name string) int {
+		if name == "internal/diagnose" {
+			return slices.Index(folderOrder, rules)
+		}
 		return slices.IndexFunc(folderOrder, func(folder string) bool { return matchesAny([]string{folder + "/..."}, name) })
 	}
 	for name, imports := range mayImport {

@@ -57,7 +57,7 @@ func TestPrintedCommands(t *testing.T) {
 		cfg, err := a.load(cmd, 0)
 		must.OK(t, err)
 		remedy := problem.Run(test.command)
-		received := remedy.With(a.RelayFlags).Layout().Restore(test.want)
+		received := remedy.With(a.RelayFlags).Export().Remedy("")
 		for _, hint := range []*problem.Remedy{remedy, received} {
 			if got := a.WithFlags(hint); got != test.want {
 				t.Errorf("%v:\n got %s\nwant %s", test.flags, got, test.want)

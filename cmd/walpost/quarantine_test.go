@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/quarantinecmd"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -97,7 +97,7 @@ func TestQuarantineHeldEvents(t *testing.T) {
 func TestWhyRowsMakeNoEvents(t *testing.T) {
 	t.Parallel()
 	const why = `event 7 in table public.outbox_events: "none" is not a partition's number`
-	list := command.ProblemsOf(diagnosis.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
+	list := command.ProblemsOf(diagnose.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
 		{Reason: "not_mappable", Topic: "order", Events: 1, Detail: why + "; the partition column holds 0 or more"},
 	}}, nil, nil))
 	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(problem.Hint(list[0]), `"walpost quarantine replace"`) {
@@ -109,7 +109,7 @@ func TestWhyRowsMakeNoEvents(t *testing.T) {
 func TestMendLeavesTheTopic(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []string{"INVALID_RECORD", "no_such_partition"} {
-		got := diagnosis.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: "orders", Partition: math.MaxInt32})
+		got := diagnose.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: "orders", Partition: math.MaxInt32})
 		if strings.Contains(got.String(), "cleanup.policy") || strings.Contains(got.String(), "-2147483648") || !strings.Contains(got.String(), `with "walpost quarantine replace ID --key KEY --reason WHY"; `) {
 			t.Errorf("%s: %s", reason, got)
 		}
@@ -130,7 +130,7 @@ func TestAdviceFollowsTheRefusal(t *testing.T) {
 		{sink.RowTooLarge, row(20 << 20), []string{"relay.max_event_bytes to 20MiB", "retry --code row_too_large --in-topic t"}, "replace"},
 		{sink.RowTooLarge, row(120 << 20), []string{"quarantine replace"}, "max_event_bytes"},
 	} {
-		why, hint := diagnosis.ExplainReason(checkpoint.QuarantineReason{Reason: c.reason, Topic: "t", Detail: c.detail})
+		why, hint := diagnose.ExplainReason(checkpoint.QuarantineReason{Reason: c.reason, Topic: "t", Detail: c.detail})
 		got := why + "\n" + hint.Next().String()
 		for _, want := range c.want {
 			if !strings.Contains(got, want) || strings.Contains(got, c.unwanted) {
@@ -146,7 +146,7 @@ func TestForgedTextIsNoCommand(t *testing.T) {
 	const forged = "a;touch x;#"
 	hints := []string{checkpoint.RelayFlags(forged), checkpoint.RelayFlags(forged + ".poll")}
 	for _, reason := range []string{forged, "MESSAGE_TOO_LARGE", "UNKNOWN_TOPIC_OR_PARTITION", "INVALID_TIMESTAMP", "INVALID_RECORD", "TOPIC_AUTHORIZATION_FAILED", "no_such_partition"} {
-		hints = append(hints, diagnosis.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: forged}).String())
+		hints = append(hints, diagnose.Remedy(checkpoint.QuarantineReason{Reason: reason, Topic: forged}).String())
 	}
 	for _, hint := range hints {
 		if n := strings.Count(hint, forged); n == 0 || n != strings.Count(hint, " '"+forged+"'") {
@@ -171,7 +171,7 @@ func TestSettingForARefusedTime(t *testing.T) {
 		"recent, and no words":  {true, "", "after"},
 		"old, and no words":     {false, "", "before"},
 	} {
-		got := diagnosis.Remedy(checkpoint.QuarantineReason{Reason: "INVALID_TIMESTAMP", Topic: "t", Future: c.recent, Detail: c.detail})
+		got := diagnose.Remedy(checkpoint.QuarantineReason{Reason: "INVALID_TIMESTAMP", Topic: "t", Future: c.recent, Detail: c.detail})
 		if !strings.HasPrefix(got.String(), "set message.timestamp."+c.want+".max.ms=") {
 			t.Errorf("%s: %s", name, got)
 		}
@@ -181,7 +181,7 @@ func TestSettingForARefusedTime(t *testing.T) {
 // TestTopicThatCannotBeMade: once its events are in quarantine, status still says why Kafka has refused the topic.
 func TestTopicThatCannotBeMade(t *testing.T) {
 	t.Parallel()
-	hint := diagnosis.Remedy(checkpoint.QuarantineReason{
+	hint := diagnose.Remedy(checkpoint.QuarantineReason{
 		Reason: "UNKNOWN_TOPIC_OR_PARTITION", Topic: "e.f",
 		Detail: "topic e.f: the topic does not exist, and cannot be made: it collides with e_f; change the topic template or the aggregate type",
 	})

@@ -12,12 +12,13 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/sink"
@@ -37,17 +38,17 @@ func (s *Session) RefuseOtherKafka(ctx context.Context, conn *pgx.Conn, info *sl
 		return err
 	}
 	live := status.FetchLive(ctx, s.Config.Admin.Listen, info)
-	if live != nil && live.Streaming {
-		theirs = live.Cluster
+	if live != nil && live.Slot.Streaming {
+		theirs = words.OrEmpty(live.KafkaCluster)
 	}
 	if !info.Active || theirs == "" || len(s.Config.Kafka.Brokers) == 0 || s.Config.Sink != config.SinkKafka {
 		return nil
 	}
 	ours, err := s.kafkaCluster(ctx, kafkaPatience)
-	if err != nil && (live == nil || !live.Streaming) { // else the relay tells what is wrong with Kafka
+	if err != nil && (live == nil || !live.Slot.Streaming) { // else the relay tells what is wrong with Kafka
 		s.Note(fmt.Sprintf("Kafka did not respond to this command within %s: %v", kafkaPatience, err))
 	}
-	if f := diagnosis.OtherKafka(info, theirs, ours); f != nil {
+	if f := diagnose.OtherKafka(info, theirs, ours); f != nil {
 		return &problem.Error{Code: cli.Findings, Text: f.Text, Fix: f.Hint}
 	}
 	return nil

@@ -13,9 +13,8 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -32,9 +31,9 @@ func (s *Session) RefuseInDoubt(ctx context.Context) (*checkpoint.Checkpoint, er
 }
 
 // QueryRelay returns the state of the relay that runs, in this process or at admin.listen, or nil if none answers.
-func (s *Session) QueryRelay(ctx context.Context, info *slot.Info) *diagnosis.Instance {
+func (s *Session) QueryRelay(ctx context.Context, info *slot.Info) *diagnose.Status {
 	if s.Running != nil {
-		return new(admin.StatusFrom(s.Running.Snapshot(), s.RelayFlags)).Live()
+		return new(diagnose.StatusFrom(s.Running.Snapshot(), s.RelayFlags))
 	}
 	return status.FetchLive(ctx, s.Config.Admin.Listen, info)
 }
@@ -53,7 +52,7 @@ func (s *Session) RelayStall(ctx context.Context) error {
 	if live == nil || !slices.Contains(stallReasons, words.OrEmpty(live.Reason)) {
 		return nil
 	}
-	if list := ProblemsOf(live.Findings()); len(list) > 0 {
+	if list := ProblemsOf(live.Faults()); len(list) > 0 {
 		return list[0]
 	}
 	return nil

@@ -12,9 +12,9 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/wire"
 )
@@ -38,10 +38,10 @@ type Endpoint struct {
 
 // view is what an Endpoint shows at one time.
 type view struct {
-	instance *wire.Instance     // nil between instances
-	idle     health.Snapshot    // shown between instances
-	waitsFor diagnosis.WaitKind // empty unless idle describes a wait
-	earlier  health.Snapshot    // the event counts of the instances that have ended
+	instance *wire.Instance    // nil between instances
+	idle     health.Snapshot   // shown between instances
+	waitsFor diagnose.WaitKind // empty unless idle describes a wait
+	earlier  health.Snapshot   // the event counts of the instances that have ended
 }
 
 // NewEndpoint returns the endpoint for instances with these options, which must have Metrics. page may be nil. fail is
@@ -123,7 +123,7 @@ func (e *Endpoint) showStart() {
 }
 
 // showWait shows why no instance runs. Consecutive waits keep the start time of the first.
-func (e *Endpoint) showWait(kind diagnosis.WaitKind, reason health.Code, cause error) {
+func (e *Endpoint) showWait(kind diagnose.WaitKind, reason health.Code, cause error) {
 	e.update(func(v *view) {
 		v.waitsFor = kind
 		v.idle.State = health.Holding
@@ -161,7 +161,7 @@ func (e *Endpoint) current() view {
 }
 
 // wait returns the current wait. Its kind is empty if there is none.
-func (e *Endpoint) wait() (diagnosis.WaitKind, health.Snapshot) {
+func (e *Endpoint) wait() (diagnose.WaitKind, health.Snapshot) {
 	v := e.current()
 	return v.waitsFor, v.idle
 }
@@ -205,7 +205,7 @@ func (e *Endpoint) live() error {
 	return nil
 }
 
-func (e *Endpoint) walGuard() *admin.WALGuard {
+func (e *Endpoint) walGuard() *diagnose.WALGuard {
 	if instance := e.current().instance; instance != nil && instance.WALGuard != nil {
 		return instance.WALGuard()
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -102,21 +102,21 @@ func (l *loop) report(action Action) {
 	o := l.last
 	switch {
 	case action.Verb == Wait:
-		l.endpoint.showWait(diagnosis.ForOperator, o.Reason, o.Err)
+		l.endpoint.showWait(diagnose.ForOperator, o.Reason, o.Err)
 		l.log.Error("waiting for an operator", o.logFields()...)
 	case action.Verb == Release:
-		l.endpoint.showWait(diagnosis.ForRelease, o.Reason, problem.WithHint(o.Err, "wait until the relay has released the WAL and restarted"))
+		l.endpoint.showWait(diagnose.ForRelease, o.Reason, problem.WithHint(o.Err, "wait until the relay has released the WAL and restarted"))
 	case o.Result == SlotLost:
 		const hint = "no action is needed: the relay is recreating the slot, which waits for open transactions"
-		l.endpoint.showWait(diagnosis.ForNewSlot, o.Reason, problem.WithHint(o.Err, hint))
+		l.endpoint.showWait(diagnose.ForNewSlot, o.Reason, problem.WithHint(o.Err, hint))
 	case action.Verb == Recover:
-		l.endpoint.showWait(diagnosis.ForObstacle, o.Reason, o.Err)
+		l.endpoint.showWait(diagnose.ForObstacle, o.Reason, o.Err)
 		l.warn("waiting to recreate the lost slot", o.Reason.String())
 	case o.Result == Unreachable:
-		l.endpoint.showWait(diagnosis.ForStart, o.Reason, o.Err)
+		l.endpoint.showWait(diagnose.ForStart, o.Reason, o.Err)
 		l.log.Warn("cannot start yet", zap.Error(o.Err), zap.Duration("retry_in", action.Delay))
 	case o.Result == NoTable, o.Result == TableUnfit:
-		l.endpoint.showWait(diagnosis.ForStart, o.Reason, o.Err)
+		l.endpoint.showWait(diagnose.ForStart, o.Reason, o.Err)
 		l.warn("waiting for an outbox table", o.Err.Error())
 	case o.Result == Replaced:
 		l.endpoint.showStart()
@@ -157,7 +157,7 @@ func (l *loop) attemptRecovery(ctx context.Context, delay time.Duration) Outcome
 		if errors.Is(why, pg.ErrNoStandby) {
 			reason = health.StandbyMissing
 		}
-		l.endpoint.showWait(diagnosis.ForObstacle, reason, why)
+		l.endpoint.showWait(diagnose.ForObstacle, reason, why)
 		pg.TellWait(ctx, why)
 	}))
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot"
 )
@@ -17,7 +17,7 @@ import (
 // Queries gathers facts one by one, so that a query which the server refuses leaves only its own fact unknown.
 type Queries struct {
 	Conn  *pgx.Conn
-	Facts *diagnosis.Facts
+	Facts *diagnose.Facts
 	// Err is a failure that no further query can get past, such as a lost connection.
 	Err error
 }
@@ -34,9 +34,9 @@ func (q *Queries) Run(subject string, query func() error) {
 	case pg.SQLState(err) == "":
 		q.Err = err
 	case problem.RemedyOf(err) != nil:
-		q.Facts.Failed = append(q.Facts.Failed, diagnosis.FailedQuery{Subject: subject, Err: err})
+		q.Facts.Failed = append(q.Facts.Failed, diagnose.FailedQuery{Subject: subject, Err: err})
 	default:
-		q.Facts.Failed = append(q.Facts.Failed, diagnosis.FailedQuery{Subject: subject, Err: pg.Describe(err)})
+		q.Facts.Failed = append(q.Facts.Failed, diagnose.FailedQuery{Subject: subject, Err: pg.Describe(err)})
 	}
 }
 
@@ -75,8 +75,8 @@ select lower(coalesce(a.wait_event, '')), coalesce(s.spill_bytes, 0), coalesce(s
  where a.pid = $1 and a.state is not null`
 
 // sampleSender watches the WAL sender of a slot with a backlog for a moment.
-func sampleSender(ctx context.Context, conn *pgx.Conn, info *slot.Info) (s diagnosis.Sender) {
-	if info.ActivePID == nil || info.LagBytes == nil || *info.LagBytes < diagnosis.Backlog {
+func sampleSender(ctx context.Context, conn *pgx.Conn, info *slot.Info) (s diagnose.Sender) {
+	if info.ActivePID == nil || info.LagBytes == nil || *info.LagBytes < diagnose.Backlog {
 		return s
 	}
 	const samples, interval = 7, 40 * time.Millisecond

@@ -10,7 +10,6 @@ type Source interface {
 	Commands
 	Hints
 	Status
-	Preflight
 	Failover
 }
 

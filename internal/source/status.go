@@ -9,8 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -23,17 +22,17 @@ import (
 // Status supplies the facts of "walpost status" that depend on the source.
 type Status interface {
 	// NewFacts returns facts that name the source and have nothing else.
-	NewFacts() *diagnosis.Facts
+	NewFacts() *diagnose.Facts
 	// Connect connects to the newest server among the hosts of at, and prefers one that has the slot.
 	Connect(ctx context.Context, at *pgx.ConnConfig, application string) (*pgx.Conn, error)
 	// Gather adds what PostgreSQL knows of the source. It returns an error only if no further query can succeed.
-	Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnosis.Facts) error
+	Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnose.Facts) error
 	// Reconcile completes the gathered facts with the checkpoint and the status of the local instance; both may be
 	// nil. It returns that status, or nil if the instance relays another source of the same name.
-	Reconcile(f *diagnosis.Facts, stored *checkpoint.Checkpoint, local *admin.Status) *admin.Status
+	Reconcile(f *diagnose.Facts, stored *checkpoint.Checkpoint, local *diagnose.Status) *diagnose.Status
 	// Recall takes the place of Gather while PostgreSQL is unreachable: it adds what the local instance, which may be
 	// nil, saw last.
-	Recall(f *diagnosis.Facts, local *admin.Status)
+	Recall(f *diagnose.Facts, local *diagnose.Status)
 	// Unusable reports whether a relay would stop at once because the source is missing or lost. It also returns the
 	// slot, if the source is one.
 	Unusable(ctx context.Context, conn *pgx.Conn) (bool, *slot.Info, error)
@@ -46,12 +45,12 @@ type StatusQuery struct {
 	Outbox      *tables.Outbox
 }
 
-func (s slotSource) NewFacts() *diagnosis.Facts {
-	return &diagnosis.Facts{Name: s.name(), Source: diagnosis.SlotSource{}, Messages: s.cfg.Messages(), StreamsLarge: s.cfg.Postgres.Streaming}
+func (s slotSource) NewFacts() *diagnose.Facts {
+	return &diagnose.Facts{Name: s.name(), Source: diagnose.SlotSource{}, Messages: s.cfg.Messages(), StreamsLarge: s.cfg.Postgres.Streaming}
 }
 
-func (c cursorSource) NewFacts() *diagnosis.Facts {
-	return &diagnosis.Facts{Name: c.name(), Source: diagnosis.CursorSource{}}
+func (c cursorSource) NewFacts() *diagnose.Facts {
+	return &diagnose.Facts{Name: c.name(), Source: diagnose.CursorSource{}}
 }
 
 func (s slotSource) Connect(ctx context.Context, at *pgx.ConnConfig, application string) (*pgx.Conn, error) {
@@ -66,7 +65,7 @@ func (cursorSource) Connect(ctx context.Context, at *pgx.ConnConfig, application
 const topicsShown = 7 * 24 * time.Hour
 
 // Gather inspects the slot, its publication and the standbys.
-func (s slotSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnosis.Facts) (err error) {
+func (s slotSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnose.Facts) (err error) {
 	if f.Slot, err = slot.Inspect(ctx, conn, f.Name); err != nil {
 		return err
 	}
@@ -78,7 +77,7 @@ func (s slotSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f
 		f.SlotErr = slot.WithoutTable(f.SlotErr)
 	}
 	each := &Queries{Conn: conn, Facts: f}
-	each.Run(diagnosis.OfPublication, func() error { return s.queryPublication(ctx, conn, q, f) })
+	each.Run(diagnose.OfPublication, func() error { return s.queryPublication(ctx, conn, q, f) })
 	var began bool
 	each.Run("the age of waiting events", func() (err error) {
 		f.WaitingSince, began, err = checkpoint.Late(ctx, conn, f.Name)
@@ -119,7 +118,7 @@ func (s slotSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f
 const inactiveSince = `select (to_jsonb(s) ->> 'inactive_since')::timestamptz from pg_replication_slots s where slot_name = $1`
 
 // queryPublication resolves the outbox tables and checks what depends on them.
-func (s slotSource) queryPublication(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnosis.Facts) (err error) {
+func (s slotSource) queryPublication(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnose.Facts) (err error) {
 	selected, err := q.Outbox.Select(ctx, conn)
 	if f.Tables = selected.Published; len(f.Tables) > 0 { // a running relay continues with these
 		f.Unpublished, err = selected.Problem, nil
@@ -161,7 +160,7 @@ func (s slotSource) queryPublication(ctx context.Context, conn *pgx.Conn, q Stat
 
 // queryPrimary counts the lag of a slot on a standby from the end of the primary's WAL, where the DSN names
 // both. It also checks the primary's synchronous standbys and its oldest transaction.
-func queryPrimary(ctx context.Context, q StatusQuery, f *diagnosis.Facts) {
+func queryPrimary(ctx context.Context, q StatusQuery, f *diagnose.Facts) {
 	conn, err := pg.Connect(ctx, pg.Primary(q.Hosts), q.Application)
 	if err != nil {
 		return
@@ -184,7 +183,7 @@ func unanswered(err error) bool {
 }
 
 // Gather inspects the cursor and counts the pending rows.
-func (c cursorSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnosis.Facts) (err error) {
+func (c cursorSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery, f *diagnose.Facts) (err error) {
 	f.Tables = q.Outbox.Named
 	if f.Cursor, err = checkpoint.ReadCursor(ctx, conn, f.Name); err != nil {
 		return pg.Describe(err)
@@ -200,16 +199,16 @@ func (c cursorSource) Gather(ctx context.Context, conn *pgx.Conn, q StatusQuery,
 		return nil
 	}
 	each := &Queries{Conn: conn, Facts: f}
-	each.Run(diagnosis.OfWaitingRows, func() error { return c.queryWaiting(ctx, conn, f) })
+	each.Run(diagnose.OfWaitingRows, func() error { return c.queryWaiting(ctx, conn, f) })
 	return each.Err
 }
 
-func (c cursorSource) queryWaiting(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) (err error) {
+func (c cursorSource) queryWaiting(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts) (err error) {
 	if !f.Cursor.Held { // else a relay has accepted table and cursor, and its configuration may differ
 		err = CheckCursor(ctx, conn, c.cfg)
 	}
 	if err == nil {
-		f.Waiting, f.WaitingSince, err = poll.Waiting(ctx, conn, f.Name, f.Tables[0], RolesOf(c.cfg), diagnosis.MostWaiting)
+		f.Waiting, f.WaitingSince, err = poll.Waiting(ctx, conn, f.Name, f.Tables[0], RolesOf(c.cfg), diagnose.MostWaiting)
 	}
 	if errors.Is(err, catalog.ErrTable) || relay.NeedsDecision(err) {
 		f.CursorErr, err = err, nil
@@ -217,7 +216,7 @@ func (c cursorSource) queryWaiting(ctx context.Context, conn *pgx.Conn, f *diagn
 	return err
 }
 
-func (s slotSource) Reconcile(f *diagnosis.Facts, stored *checkpoint.Checkpoint, local *admin.Status) *admin.Status {
+func (s slotSource) Reconcile(f *diagnose.Facts, stored *checkpoint.Checkpoint, local *diagnose.Status) *diagnose.Status {
 	if local != nil && !local.Relays(f.Slot) {
 		local = nil
 	}
@@ -225,18 +224,18 @@ func (s slotSource) Reconcile(f *diagnosis.Facts, stored *checkpoint.Checkpoint,
 	return local
 }
 
-func (cursorSource) Reconcile(_ *diagnosis.Facts, _ *checkpoint.Checkpoint, local *admin.Status) *admin.Status {
+func (cursorSource) Reconcile(_ *diagnose.Facts, _ *checkpoint.Checkpoint, local *diagnose.Status) *diagnose.Status {
 	return local
 }
 
-func (s slotSource) Recall(f *diagnosis.Facts, local *admin.Status) {
+func (s slotSource) Recall(f *diagnose.Facts, local *diagnose.Status) {
 	f.Slot = &slot.Info{Name: s.name()}
 	if local != nil {
 		f.Slot = local.Slot.Info()
 	}
 }
 
-func (cursorSource) Recall(f *diagnosis.Facts, local *admin.Status) {
+func (cursorSource) Recall(f *diagnose.Facts, local *diagnose.Status) {
 	if local == nil || local.Cursor == nil {
 		return
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -57,8 +57,8 @@ func Compare(ctx context.Context, cfg *config.Config, readFile func(string) ([]b
 	if err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, err
 	}
-	opt.NewerTopics = diagnosis.NotCompared(listed)
-	opt.SearchPending = diagnosis.SearchPending(listed)
+	opt.NewerTopics = diagnose.NotCompared(listed)
+	opt.SearchPending = diagnose.SearchPending(listed)
 	for _, e := range listed {
 		if e.Events > 0 && !slices.Contains(opt.Written, e.Topic) { // the topic is newer than a restored checkpoint
 			opt.Written = append(opt.Written, e.Topic)

@@ -18,11 +18,10 @@ import (
 	"github.com/walpost/walpost/internal/base/process"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/placement"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/observe/tracing"
 	"github.com/walpost/walpost/internal/pg"
@@ -71,7 +70,7 @@ type Options struct {
 type Instance struct {
 	Snapshot func() health.Snapshot
 	Live     func() error
-	WALGuard func() *admin.WALGuard            // nil with shares
+	WALGuard func() *diagnose.WALGuard         // nil with shares
 	Shares   map[string]func() health.Snapshot // nil without shares
 
 	run   func(intake, hard context.Context) error
@@ -124,7 +123,7 @@ func newWiring(opt Options, conn *pgx.ConnConfig, instance string, m *metrics.Me
 	}
 	w.translator = translator
 	host, _ := os.Hostname() // it is only shown
-	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, diagnosis.WithHost(name, host))
+	w.store = checkpoint.NewStore(w.hosts.Config(), cfg.Postgres.Slot, diagnose.WithHost(name, host))
 	w.selector = outbox.Selector(cfg.Sink == config.SinkStdout, log)
 	w.useOutbox()
 	w.buildServices()

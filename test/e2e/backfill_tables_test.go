@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
@@ -13,7 +14,7 @@ import (
 
 func (r *relay) awaitLateBackfill(want bool) {
 	r.await("a change of backfill_late", func(s admin.Status) bool {
-		return want == slices.ContainsFunc(s.Findings, func(f admin.Finding) bool { return f.Code.String() == "backfill_late" })
+		return want == slices.ContainsFunc(s.Findings, func(f diagnose.StatusFinding) bool { return f.Code.String() == "backfill_late" })
 	})
 }
 

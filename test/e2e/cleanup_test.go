@@ -8,6 +8,7 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
@@ -392,7 +393,7 @@ func TestCleanupThatFails(t *testing.T) {
 	r := o.start("--retention-published", "24h", "--retention-interval", "1s", "--retention-time-column", "missing")
 	o.insertMany("order", 1, 1, 1)
 	r.await("a failed cleanup that names the missing column", func(s admin.Status) bool {
-		return s.Ready && slices.ContainsFunc(s.Findings, func(f admin.Finding) bool {
+		return s.Ready && slices.ContainsFunc(s.Findings, func(f diagnose.StatusFinding) bool {
 			return f.Code == health.CleanupFailed && strings.Contains(value(f.Detail), `"missing" does not exist`)
 		})
 	})

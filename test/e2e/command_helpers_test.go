@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
@@ -115,26 +115,29 @@ const checkPassword = "s3cr3t-of-the-relay"
 type checker struct {
 	*outbox
 	args []string
-	base map[string]diagnosis.CheckLine
+	base map[string]checkLine
 }
 
 func lineKey(code, subject string) string { return strings.TrimSpace(code + " " + subject) }
 
 // lines runs the check; a later flag wins. It also verifies the exit code, and that no secret is shown.
-func (c *checker) lines(flags ...string) (lines map[string]diagnosis.CheckLine, skipped map[string]bool) {
+func (c *checker) lines(flags ...string) (lines map[string]checkLine, skipped map[string]bool) {
 	c.t.Helper()
 	stdout, stderr, code := c.runPlain(slices.Concat([]string{"check", "-o", "json"}, c.args, flags)...)
-	var report diagnosis.CheckReport
+	var report struct {
+		Lines      []checkLine `json:"findings"`
+		NotChecked []checkLine `json:"not_checked"`
+	}
 	if err := json.Unmarshal([]byte(stdout), &report); err != nil {
 		c.t.Fatalf("check %q: exit %d\n%s%s", flags, code, stdout, stderr)
 	}
-	if want := min(report.Count(health.Fail), 1) * 3; code != want {
-		c.t.Errorf("check %q: exit %d, want %d", flags, code, want)
+	if failed := slices.ContainsFunc(report.Lines, func(l checkLine) bool { return l.Severity == health.Fail }); failed && code != 3 || !failed && code != 0 {
+		c.t.Errorf("check %q: exit %d, although failed is %t", flags, code, failed)
 	}
 	if strings.Contains(stdout+stderr, checkPassword) || strings.Contains(stdout+stderr, kafkaserver.Password) {
 		c.t.Errorf("check %q shows a secret:\n%s%s", flags, stdout, stderr)
 	}
-	lines, skipped = map[string]diagnosis.CheckLine{}, map[string]bool{}
+	lines, skipped = map[string]checkLine{}, map[string]bool{}
 	for _, l := range report.Lines {
 		lines[lineKey(l.Code, l.Subject)] = l
 		if (l.Next == nil) != (l.Severity == health.Pass) {
@@ -161,7 +164,7 @@ func (c *checker) sound(args ...string) {
 }
 
 // only requires that exactly one line does not pass, and that the named ones are reported as not checked.
-func (c *checker) only(key string, severity health.Severity, notChecked []string, flags ...string) diagnosis.CheckLine {
+func (c *checker) only(key string, severity health.Severity, notChecked []string, flags ...string) checkLine {
 	c.t.Helper()
 	lines, skipped := c.lines(flags...)
 	if lines[key].Severity != severity {
@@ -366,11 +369,11 @@ func (o *outbox) shows(r *relay, want situation, flags ...string) (output string
 	command := append([]string{"status", "--admin-listen", r.Admin()}, flags...)
 	stdout, stderr, exit := o.run(command...)
 	t.Logf("%s%s", stdout, stderr)
-	if first, _, _ := strings.Cut(stdout, "\n"); !strings.Contains(first, want.words) || (exit == 0) != (want.code == diagnosis.OK) {
+	if first, _, _ := strings.Cut(stdout, "\n"); !strings.Contains(first, want.words) || (exit == 0) != (want.code == diagnose.OK) {
 		t.Errorf("status exits with %d, and its first line must have %q", exit, want.words)
 	}
 	var report struct {
-		Verdict  diagnosis.Verdict
+		Verdict  diagnose.Verdict
 		Findings []health.Finding
 	}
 	data, _, _ := o.run(append(command, "-o", "json")...)
@@ -459,4 +462,11 @@ func (o *outbox) says(code int, words string, command ...string) string {
 		o.t.Errorf("%v: exit %d, want %d and %q\n%s%s", command, got, code, words, stdout, stderr)
 	}
 	return stdout + stderr
+}
+
+// checkLine is a finding in the JSON of "walpost check".
+type checkLine struct {
+	health.Finding
+	Code    string `json:"code"`
+	Subject string `json:"subject"`
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 )
@@ -199,7 +200,7 @@ func (o *outbox) awaitGapWritten() {
 func (o *outbox) wantGapOf(r *relay, detail string) {
 	o.t.Helper()
 	r.await("a gap: "+detail, func(s admin.Status) bool {
-		return !s.Ready && slices.ContainsFunc(s.Gaps, func(g admin.Gap) bool { return g.ID > 0 && strings.Contains(g.Detail, detail) })
+		return !s.Ready && slices.ContainsFunc(s.Gaps, func(g diagnose.Gap) bool { return g.ID > 0 && strings.Contains(g.Detail, detail) })
 	})
 }
 

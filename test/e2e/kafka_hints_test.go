@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -50,7 +51,7 @@ func TestHintsRestoreService(t *testing.T) {
 	r := o.start("--quarantine=false")
 	for _, f := range faults {
 		name := o.topic(strings.ToLower(f.reason))
-		var h admin.Hold
+		var h diagnose.Hold
 		r.await(f.reason, func(s admin.Status) (ok bool) {
 			h, ok = holdOf(s, name, f.reason)
 			return ok

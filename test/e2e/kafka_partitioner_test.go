@@ -11,7 +11,6 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/fetch"
@@ -63,7 +62,7 @@ func TestPartitioners(t *testing.T) {
 				testkit.CreateTopic(t, o.brokers, name, 6)
 				c.fill(o, name)
 			}
-			check := func(partitioner string) diagnosis.CheckLine {
+			check := func(partitioner string) checkLine {
 				lines, _ := (&checker{outbox: o, args: o.flags()}).lines("--kafka-partitioner", partitioner)
 				return lines[lineKey("partitioner", o.topic("order"))]
 			}

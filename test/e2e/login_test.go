@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
@@ -74,7 +74,7 @@ func newLogin(t *testing.T, major int, convert, given string) *login {
 func (l *login) exercise() {
 	flags := l.issueCredentials()
 	stdout, stderr, code := l.runPlain(append([]string{"check", "-o", "json"}, flags...)...)
-	if expires := strings.Contains(stdout, diagnosis.RenewClient); code != 0 || expires != (l.convert != "") {
+	if expires := strings.Contains(stdout, diagnose.RenewClient); code != 0 || expires != (l.convert != "") {
 		l.t.Fatalf("check: exit code %d, warns of the certificate's expiry: %v\n%s%s", code, expires, stdout, stderr)
 	}
 	r := l.startDebezium([]string{"run"}, flags)

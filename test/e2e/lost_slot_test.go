@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/guard"
@@ -95,7 +96,7 @@ func TestUnattendedSwitchover(t *testing.T) {
 	active := o.wantPairRecovers(pair, load)
 
 	active.await("the ticket", func(s admin.Status) bool {
-		return slices.ContainsFunc(s.Findings, func(f admin.Finding) bool { return f.Code == health.SlotRecovered })
+		return slices.ContainsFunc(s.Findings, func(f diagnose.StatusFinding) bool { return f.Code == health.SlotRecovered })
 	})
 	status := []string{"status", "-o", "json", "--admin-listen", active.Admin()}
 	o.says(3, health.SlotRecovered.String(), status...)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -38,7 +38,7 @@ func TestSwitchToCompactionPages(t *testing.T) {
 	r.awaitFinding(health.TopicCompacted, health.Page)
 	r.stop()
 	intended := "--topics-lossy=" + o.prefix + ".*"
-	o.shows(o.start(intended), situation{code: diagnosis.OK}, intended)
+	o.shows(o.start(intended), situation{code: diagnose.OK}, intended)
 }
 
 func TestDSNFileHasNewAddress(t *testing.T) {

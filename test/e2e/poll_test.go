@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/cli"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -195,7 +196,7 @@ func TestPollRole(t *testing.T) {
 	o.insertMany("order", 1, 100, 7)
 	o.awaitCount("order", 100)
 	o.awaitPolled()
-	if s, _ := r.status(); s.Protection != (admin.Protection{}) {
+	if s, _ := r.status(); s.Protection != (diagnose.Protection{}) {
 		t.Errorf("protection is off: %+v", s.Protection)
 	}
 	o.exec(`alter table outbox_events enable row level security`)

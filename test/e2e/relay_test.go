@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/base/failpoint"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -264,13 +265,13 @@ func (r *relay) metric(series string) float64 {
 }
 
 // holdOf finds the hold of a topic with that reason.
-func holdOf(s admin.Status, topicName, reason string) (admin.Hold, bool) {
+func holdOf(s admin.Status, topicName, reason string) (diagnose.Hold, bool) {
 	for _, h := range s.Holds {
 		if value(h.Topic) == topicName && h.Reason == reason {
 			return h, true
 		}
 	}
-	return admin.Hold{}, false
+	return diagnose.Hold{}, false
 }
 
 // readyz asks /readyz.

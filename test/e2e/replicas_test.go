@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
@@ -32,11 +32,11 @@ func TestFindingsBesideStandby(t *testing.T) {
 			active.awaitPublished(1)
 			standby := o.start()
 			standby.await("the standby", func(s admin.Status) bool { return s.StandbyReady })
-			o.shows(standby, situation{diagnosis.OK, "Publishing", health.SlotInUse})
+			o.shows(standby, situation{diagnose.OK, "Publishing", health.SlotInUse})
 			if query[bool](o, "select exists (select"+sessionsSQL+" and application_name like 'walpost-stalled/%')") {
 				t.Error("a healthy relay has a session for announcements")
 			}
-			var report struct{ Instances []diagnosis.Replica }
+			var report struct{ Instances []diagnose.Replica }
 			stdout, _, _ := o.run("status", "-o", "json")
 			must.OK(t, json.Unmarshal([]byte(stdout), &report))
 			if all := report.Instances; len(all) != 2 || all[0].Host == "" || all[1].Host != all[0].Host {
@@ -49,7 +49,7 @@ func TestFindingsBesideStandby(t *testing.T) {
 			o.shows(standby, situation{health.HeadersAbsent, "Publishing", health.SlotInUse})
 			o.exec("alter table outbox_events rename trace_parent to traceparent")
 			o.insertMany("order", 2, 1, 1)
-			o.shows(standby, situation{diagnosis.OK, "Publishing", health.SlotInUse})
+			o.shows(standby, situation{diagnose.OK, "Publishing", health.SlotInUse})
 		})
 	}
 }
@@ -75,7 +75,7 @@ func TestStandbyWithWrongKafkaPassword(t *testing.T) {
 		t.Errorf("probe exits with %d: %s", exit, stderr)
 	}
 	must.OK(t, os.WriteFile(file, []byte(kafkaserver.Password), 0o600))
-	o.shows(active, situation{diagnosis.OK, "Publishing", health.Code{}})
+	o.shows(active, situation{diagnose.OK, "Publishing", health.Code{}})
 }
 
 // freezeAndHandOver freezes the holder of the slot, and returns when the standby streams. Ending the walsender saves the

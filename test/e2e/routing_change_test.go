@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
@@ -14,7 +14,7 @@ func TestRoutingChange(t *testing.T) {
 	tier.Long(t, tier.Commands)
 	t.Parallel()
 	o := newOutbox(t, 0)
-	healthy := situation{diagnosis.OK, "Publishing", health.Code{}}
+	healthy := situation{diagnose.OK, "Publishing", health.Code{}}
 	active := o.publishTen()
 	o.awaitRoutingRecorded("partition count of " + o.topic("order"))
 	o.shows(active, healthy)

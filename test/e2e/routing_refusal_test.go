@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
@@ -53,7 +53,7 @@ func TestRoutingRefusal(t *testing.T) {
 			next.awaitPublished(10)
 			next.stop()
 			next = o.start(changed...)
-			o.shows(next, situation{diagnosis.OK, "Publishing", health.Code{}})
+			o.shows(next, situation{diagnose.OK, "Publishing", health.Code{}})
 			next.stop()
 
 			o.insertMany("order", 21, 10, 1)

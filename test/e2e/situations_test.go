@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
@@ -33,7 +33,7 @@ func TestTenSituations(t *testing.T) {
 		"idle": func(t *testing.T) {
 			o := shared(t)
 			r := o.start()
-			o.shows(r, situation{diagnosis.OK, "Publishing: idle", health.Code{}})
+			o.shows(r, situation{diagnose.OK, "Publishing: idle", health.Code{}})
 			inBrowser(t, r, "healthy", "idle, no events")
 			refreshesInBrowser(t, r)
 			r.stop()
@@ -45,7 +45,7 @@ func TestTenSituations(t *testing.T) {
 		"standby relay": func(t *testing.T) {
 			o := shared(t)
 			_, standby := withStandby(o)
-			o.shows(standby, situation{diagnosis.OK, "this instance is a standby", health.SlotInUse})
+			o.shows(standby, situation{diagnose.OK, "this instance is a standby", health.SlotInUse})
 			inBrowser(t, standby, "standby", "(this one)")
 		},
 		"wrong password": func(t *testing.T) {
@@ -100,7 +100,7 @@ func TestTenSituations(t *testing.T) {
 			o.shows(active, situation{health.TopicMissing, words, health.TopicMissing})
 			o.shows(standby, situation{health.TopicMissing, words, health.SlotInUse})
 			o.createTopic("invoice")
-			o.shows(standby, situation{diagnosis.OK, "Publishing", health.SlotInUse})
+			o.shows(standby, situation{diagnose.OK, "Publishing", health.SlotInUse})
 		},
 		"oversized event": func(t *testing.T) {
 			o := shared(t)

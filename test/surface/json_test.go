@@ -53,7 +53,7 @@ var outputs = map[string]string{
 
 // typed are the outputs whose type a call does not show: folder, type and the path to the value.
 var typed = map[string][3]string{
-	"/status.json":    {"internal/observe/admin", "Status"},
+	"/status.json":    {"internal/diagnose", "Status"},
 	"/readyz":         {"internal/observe/admin", "readiness"},
 	"config print":    {"internal/config", "Table", ".settings[].value[]"},
 	"status (shares)": {"internal/command/statuscmd", "cursorReport", ".shares[]"},

@@ -28,20 +28,17 @@ const (
 func TestNextStepAndFlagsSurviveWrappingAndSending(t *testing.T) {
 	t.Parallel()
 	wrapped := errors.Join(errors.New("other"), fmt.Errorf("start: %w", &Error{Err: New("lost", sample)}))
-	for _, r := range []*Remedy{sample, RemedyOf(wrapped), sample.Layout().Restore(sample.String())} {
+	for _, r := range []*Remedy{sample, RemedyOf(wrapped), sample.Export().Remedy("")} {
 		wantText(t, r.With(inSlot), sampleNext+". "+sampleRest)
 		wantText(t, r.Next().With(inSlot), sampleNext)
 		wantText(t, r.After(r.Next()).With(inSlot), sampleRest)
 	}
 }
 
-func TestHintWithoutAFittingLayoutStaysWhole(t *testing.T) {
+func TestHintWithoutStepsStaysWhole(t *testing.T) {
 	t.Parallel()
 	const hint = `run "walpost init". Or wait`
-	for _, layout := range []Layout{"", "x", "27", "26.18", "27.5", "27.18.5", "27.18.17.5", "27.18.-1.5", "27.18.5.99", sample.Layout()} {
-		wantText(t, layout.Restore(hint).Next().With(inSlot), hint)
-	}
-	wantText(t, Layout("27.18.5.17").Restore(hint).Next().With(inSlot), `run "walpost init --slot s"`)
+	wantText(t, Steps(nil).Remedy(hint).Next().With(inSlot), hint)
 }
 
 func TestAfterOmitsOnlyADescriptionOfTheShownCommand(t *testing.T) {

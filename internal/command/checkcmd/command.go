@@ -14,7 +14,6 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose/check"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -64,16 +63,18 @@ func runCheck(a *command.App, cmd *cobra.Command, beforeUpgrade, showPasses bool
 	if err != nil {
 		return &problem.Error{Code: cli.Usage, Err: err}
 	}
-	for i := range report.Lines {
-		l := &report.Lines[i]
-		l.Finding = l.WithFlags(a.RelayFlags)
+	lines := make([]jsonLine, len(report.Lines))
+	for i, l := range report.Lines {
+		report.Lines[i] = l.WithFlags(a.RelayFlags)
+		lines[i] = jsonLine{report.Lines[i], l.Subject}
 	}
 	failed := report.Count(health.Fail) > 0
 	if a.JSON() {
 		err = cli.WriteJSON(a.Stdout, struct {
-			OK bool `json:"ok"`
-			diagnosis.CheckReport
-		}{!failed, report})
+			OK         bool            `json:"ok"`
+			Findings   []jsonLine      `json:"findings"`
+			NotChecked []check.Skipped `json:"not_checked"`
+		}{!failed, lines, report.NotChecked})
 	} else {
 		_, err = io.WriteString(a.Stdout, checkText(report, showPasses))
 	}
@@ -83,8 +84,14 @@ func runCheck(a *command.App, cmd *cobra.Command, beforeUpgrade, showPasses bool
 	return err
 }
 
+// jsonLine adds the subject to a finding's JSON.
+type jsonLine struct {
+	health.Finding
+	Subject string `json:"subject,omitempty"`
+}
+
 // checkText groups the lines by part. A fix has a line of its own and is never wrapped, so that it can be pasted.
-func checkText(report diagnosis.CheckReport, showPasses bool) string {
+func checkText(report check.Report, showPasses bool) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
 	for _, part := range []struct {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/walpost/walpost/internal/diagnose/check"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -26,7 +26,7 @@ func TestCheckSentences(t *testing.T) {
 	certificate := func(name string, days int) *x509.Certificate {
 		return &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: now.AddDate(0, 0, days)}
 	}
-	ran, allowed := diagnosis.CheckOutcome{Ran: true}, kafkafacts.Access{Allowed: 2}
+	ran, allowed := check.Outcome{Ran: true}, kafkafacts.Access{Allowed: 2}
 	topic := func(name string, replicas, inSync, leaderless int, minInSync, policy string) kafkafacts.Topic {
 		return kafkafacts.Topic{
 			Name: name, Partitions: 6, Replicas: replicas, InSync: inSync, Leaderless: leaderless, Write: allowed, Read: allowed, DescribeConfigs: allowed,
@@ -37,17 +37,17 @@ func TestCheckSentences(t *testing.T) {
 		Address: "a:9093", Advertised: true, Reached: kafkafacts.Connected, IPs: []string{"192.0.2.1"}, Remote: "192.0.2.1:9093", ClusterID: "one",
 		TLSVersion: "TLS 1.3", Chain: []*x509.Certificate{certificate("a", 90), certificate("CA", 13)},
 	}
-	got := checkText(diagnosis.JoinChecks(
-		diagnosis.CheckPostgres(diagnosis.CheckPostgresFacts{
+	got := checkText(check.Join(
+		check.JudgePostgres(check.PostgresFacts{
 			Now: now, Address: "192.0.2.9:5432", Database: "shop", Role: "the relay", TLSVersion: "TLS 1.3", Version: "18.1", WALLevel: "logical",
 			ServerChain: []*x509.Certificate{certificate("db", 15)}, ClientChain: []*x509.Certificate{certificate("relay", -1)},
-			Server: ran, Replication: ran, WALLimit: ran, Capacity: diagnosis.CheckOutcome{Ran: true, Err: errors.New("no replication slot\nis free")},
+			Server: ran, Replication: ran, WALLimit: ran, Capacity: check.Outcome{Ran: true, Err: errors.New("no replication slot\nis free")},
 			TableNames: []string{"public.outbox"}, Tables: ran, Privileges: ran,
-			Lacking:   []diagnosis.CheckPrivilege{{What: "select on public.outbox", Grant: `grant select on public.outbox to "the relay"`}},
-			OwnTables: diagnosis.CheckObject{NeverCreated: true}, Source: diagnosis.SlotSource{},
-			Objects: []diagnosis.CheckObject{{Kind: diagnosis.PublicationObject, Name: "walpost", NeverCreated: true}, {Kind: diagnosis.SlotObject, Name: "walpost", RelayCreates: true}},
+			Lacking:   []check.Privilege{{What: "select on public.outbox", Grant: `grant select on public.outbox to "the relay"`}},
+			OwnTables: check.Object{NeverCreated: true},
+			Objects:   []check.Object{{Kind: check.PublicationObject, Name: "walpost", NeverCreated: true}, {Kind: check.SlotObject, Name: "walpost", RelayCreates: true}},
 		}),
-		diagnosis.CheckKafka(diagnosis.CheckKafkaFacts{
+		check.JudgeKafka(check.KafkaFacts{
 			Now: now, Mechanism: "PLAIN", Username: "$ConnectionString", TransactionalID: "walpost-1-walpost", Group: "walpost-2", Sampled: true,
 			Partitions: 6, ReplicationFactor: -1, Configs: map[string]string{"cleanup.policy": "compact,delete"},
 			Cluster: kafkafacts.Cluster{
@@ -65,7 +65,7 @@ func TestCheckSentences(t *testing.T) {
 				},
 			},
 		}),
-		diagnosis.CheckRegistries([]diagnosis.CheckRegistryFacts{
+		check.JudgeRegistries([]check.RegistryFacts{
 			{Converter: "value", Address: "https://one/", Err: errors.New("connection refused")}, {Converter: "value", Address: "https://two/"},
 		}),
 	), true)
@@ -83,14 +83,14 @@ func TestCheckSentences(t *testing.T) {
 // TestPassesOnRequest checks that only the passes are hidden, and that a skipped check keeps the title of its part.
 func TestPassesOnRequest(t *testing.T) {
 	t.Parallel()
-	report := diagnosis.CheckReport{
-		Lines: []diagnosis.CheckLine{
-			{Code: "connection", Finding: health.Finding{Part: health.Postgres, Severity: health.Pass}},
-			{Code: "wal_limit", Finding: health.Finding{Part: health.Postgres, Severity: health.Warn}},
-			{Code: "privileges", Finding: health.Finding{Part: health.Postgres, Severity: health.Fail}},
-			{Code: "broker_tcp", Finding: health.Finding{Part: health.Kafka, Severity: health.Pass}},
+	report := check.Report{
+		Lines: []health.Finding{
+			{Code: health.ParseCode("connection"), Part: health.Postgres, Severity: health.Pass},
+			{Code: health.ParseCode("wal_limit"), Part: health.Postgres, Severity: health.Warn},
+			{Code: health.ParseCode("privileges"), Part: health.Postgres, Severity: health.Fail},
+			{Code: health.ParseCode("broker_tcp"), Part: health.Kafka, Severity: health.Pass},
 		},
-		NotChecked: []diagnosis.CheckSkipped{{Code: "topic_acl", Part: health.Kafka}},
+		NotChecked: []check.Skipped{{Code: "topic_acl", Part: health.Kafka}},
 	}
 	for _, showPasses := range []bool{false, true} {
 		text := checkText(report, showPasses)

@@ -11,8 +11,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
-	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/retention"
 	"github.com/walpost/walpost/internal/source/cleanup"
@@ -104,7 +104,7 @@ func lossesInKafka(ctx context.Context, s *command.Session) (found retention.Liv
 
 // hasSession reports whether the relay with this status is connected to this database. The relay of another
 // database, or of a clone, can have the same slot name and address.
-func hasSession(ctx context.Context, conn *pgx.Conn, s *admin.Status) (has bool) {
+func hasSession(ctx context.Context, conn *pgx.Conn, s *diagnose.Status) (has bool) {
 	// The server cuts a long name off. Without the instance it tells nothing.
 	const sql = `select exists (select from pg_stat_activity where datname = current_database() and split_part(application_name, '@', 1) = $1::text)`
 	return conn.QueryRow(ctx, sql, "walpost/"+s.Slot.Name+"/"+s.Instance).Scan(&has) == nil && has

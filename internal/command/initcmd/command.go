@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/start"
-	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -249,14 +249,14 @@ func printSetup(a *command.App, result *setup.Report, next string) error {
 			start = &result.StartLSN
 		}
 		return cli.WriteJSON(a.Stdout, struct {
-			Steps    []setup.Item `json:"steps"`
-			StartLSN *string      `json:"start_lsn"` // null when the slot was there
-			Gaps     []admin.Gap  `json:"gaps"`
-			Older    int          `json:"older_rows"` // 1001: more than 1000
-			Next     string       `json:"next"`
+			Steps    []setup.Item   `json:"steps"`
+			StartLSN *string        `json:"start_lsn"` // null when the slot was there
+			Gaps     []diagnose.Gap `json:"gaps"`
+			Older    int            `json:"older_rows"` // 1001: more than 1000
+			Next     string         `json:"next"`
 			// Undecided means that next needs --snapshot initial or --snapshot none.
 			Undecided bool `json:"older_rows_undecided,omitempty"`
-		}{result.Items, start, admin.GapsFrom(result.Gaps), result.Older, next, result.Undecided})
+		}{result.Items, start, diagnose.GapsFrom(result.Gaps), result.Older, next, result.Undecided})
 	}
 	table := cli.NewTable(a.Stdout)
 	for _, s := range result.Items {

@@ -13,9 +13,8 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/rows"
 	"github.com/walpost/walpost/sink"
@@ -60,7 +59,7 @@ type peeking struct {
 	*command.Session
 	flags Options
 	info  *slot.Info
-	live  *admin.Status // nil: no instance answered
+	live  *diagnose.Status // nil: no instance answered
 	out   Result
 }
 
@@ -132,7 +131,7 @@ func (p *peeking) quarantine(ctx context.Context) error {
 				e.WaitsFor = fmt.Sprintf("event %d of its key in quarantine", first.Number)
 			}
 		} else {
-			e.WaitsFor = diagnosis.Remedy(checkpoint.QuarantineReason{
+			e.WaitsFor = diagnose.Remedy(checkpoint.QuarantineReason{
 				Reason: q.Reason, Topic: q.Topic, Largest: int64(q.Bytes + len(q.Key)), Partition: q.Partition, Future: q.TooNew(), Detail: q.Detail, First: q.Time,
 			}).String()
 		}
@@ -194,7 +193,7 @@ func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) 
 	case !p.info.Active:
 		return fmt.Sprintf("a relay: none is streaming from the slot; start %q", walpost.Run), nil
 	case p.live == nil:
-		return "the relay, " + diagnosis.Holder(p.info), nil
+		return "the relay, " + diagnose.Holder(p.info), nil
 	}
 	for _, h := range p.live.Holds {
 		if h.Topic != nil && *h.Topic == c.Record.Topic {
@@ -208,8 +207,8 @@ func (p *peeking) waitsFor(ctx context.Context, c *rows.Coming) (string, error) 
 }
 
 // stalledByOneTopic reports whether the relay's reason comes from a blocked topic. Other topics are still published then.
-func stalledByOneTopic(relay *admin.Status) bool {
-	return relay.Detail != nil && slices.ContainsFunc(relay.Holds, func(h admin.Hold) bool {
+func stalledByOneTopic(relay *diagnose.Status) bool {
+	return relay.Detail != nil && slices.ContainsFunc(relay.Holds, func(h diagnose.Hold) bool {
 		return h.Topic != nil && words.OrEmpty(h.Detail) == *relay.Detail
 	})
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/sink"
@@ -171,7 +171,7 @@ func (r *Selected) uncounted(ctx context.Context, q *checkpoint.Quarantined) (e 
 	}
 	switch q.State {
 	case checkpoint.StateRefused, checkpoint.StateTopic:
-		e.NextTry = diagnosis.NextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic).String()
+		e.NextTry = diagnose.NextTry(q.Reason, q.RetryAt, q.State == checkpoint.StateTopic).String()
 		var tried bool
 		if tried, err = checkpoint.IsBeingTried(ctx, r.Conn, r.slot, q); tried {
 			e.NextTry = "in progress"
@@ -356,7 +356,7 @@ func HintFor(ctx context.Context, db checkpoint.Executor, share string, q *check
 		}
 		for _, reason := range all.Reasons {
 			if reason.Reason == q.Reason && reason.Topic == q.Topic {
-				_, hint := diagnosis.ExplainReason(reason)
+				_, hint := diagnose.ExplainReason(reason)
 				return hint, nil
 			}
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
@@ -43,8 +43,8 @@ func (r *Selected) chosen(ctx context.Context, doing string) (op command.Operati
 		op.Plan = append(op.Plan, fmt.Sprintf("publish %s, in order", words.Plural(behind, "blocked event")))
 	}
 	gaps, _ := checkpoint.OpenGaps(ctx, r.Conn, r.slot) // they are only needed for a warning
-	if events > 0 && slices.ContainsFunc(gaps, diagnosis.PrecedesQuarantine) {
-		r.Warn(gaps[0].String(), problem.Plain(diagnosis.GapFirst))
+	if events > 0 && slices.ContainsFunc(gaps, diagnose.PrecedesQuarantine) {
+		r.Warn(gaps[0].String(), problem.Plain(diagnose.GapFirst))
 	}
 	if doing == "retry" {
 		return op, events, nil

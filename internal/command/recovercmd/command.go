@@ -14,7 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/diagnose"
 )
 
 // New returns the command "walpost recover".
@@ -81,12 +81,12 @@ func (r *recovering) print(ctx context.Context) error {
 	}
 	if r.JSON() {
 		return cli.WriteJSON(r.Stdout, struct {
-			Gaps        []admin.Gap `json:"gaps"`
-			Lacking     string      `json:"lacking,omitempty"`
-			Steps       []string    `json:"steps"`
-			Cost        *Cost       `json:"cost"` // null: not known
-			CostUnknown string      `json:"cost_unknown,omitempty"`
-		}{admin.GapsFrom(r.gaps), lacking, steps, cost, unknown})
+			Gaps        []diagnose.Gap `json:"gaps"`
+			Lacking     string         `json:"lacking,omitempty"`
+			Steps       []string       `json:"steps"`
+			Cost        *Cost          `json:"cost"` // null: not known
+			CostUnknown string         `json:"cost_unknown,omitempty"`
+		}{diagnose.GapsFrom(r.gaps), lacking, steps, cost, unknown})
 	}
 	printRecovery(r.Stdout, r.gaps, lacking, steps)
 	_, err := fmt.Fprintln(r.Stdout, cli.OneLine(costText(cost, unknown)))

@@ -12,9 +12,9 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 )
 
@@ -55,9 +55,9 @@ func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, pl
 			return err
 		}
 	}
-	uncompared := diagnosis.NotCompared(list)
+	uncompared := diagnose.NotCompared(list)
 	switch {
-	case diagnosis.SearchPending(list):
+	case diagnose.SearchPending(list):
 		s.Warn(uncompared, problem.Do("run this again once the relay is running and has logged the end of that check"))
 	case uncompared != "" && reason == "":
 		s.Warn(uncompared, problem.Do("reconcile these topics yourself if they belong to this outbox, and run %q", walpost.KafkaOnlyClose))

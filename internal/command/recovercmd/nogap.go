@@ -13,9 +13,9 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -37,8 +37,8 @@ func (r *recovering) noGap(ctx context.Context) error {
 		return err
 	}
 	live := status.FetchLive(ctx, r.Config.Admin.Listen, r.info)
-	if live != nil && live.UnwrittenGap && live.Protection.Checkpoint != nil {
-		return &problem.Error{Code: cli.Findings, Err: errors.New(words.OrUnknown(words.OrEmpty(live.Detail))), Fix: live.Hint}
+	if live != nil && live.HasUnwrittenGap() && live.Protection.Checkpoint != nil {
+		return &problem.Error{Code: cli.Findings, Err: errors.New(words.OrUnknown(words.OrEmpty(live.Detail))), Fix: live.Remedy()}
 	}
 	if live != nil && live.StillLooking() {
 		return &problem.Error{
@@ -53,7 +53,7 @@ func (r *recovering) noGap(ctx context.Context) error {
 }
 
 // noGapText does not call Kafka complete while events may wait in the slot. They are no gap, and recover does not bring them.
-func noGapText(info *slot.Info, live *diagnosis.Instance) string {
+func noGapText(info *slot.Info, live *diagnose.Status) string {
 	none, ask := "no gap is open, so recover has nothing to publish; but ", fmt.Sprintf("; %q shows the next step", walpost.Status)
 	switch {
 	case live != nil && live.State == string(health.Holding):
@@ -81,7 +81,7 @@ func (r *recovering) unseen(ctx context.Context) error {
 		return nil
 	}
 	if deleted, _ := checkpoint.ReadDeletedTopics(ctx, r.Conn, r.Config.Postgres.Slot); len(deleted) > 0 {
-		return &problem.Error{Code: cli.Findings, Err: command.ProblemsOf(diagnosis.DeletedTopics(deleted))}
+		return &problem.Error{Code: cli.Findings, Err: command.ProblemsOf(diagnose.DeletedTopics(deleted))}
 	}
 	if len(r.Config.Kafka.Brokers) == 0 {
 		r.Note("cannot check whether all partitions still have their records: kafka.brokers is not set")
@@ -119,7 +119,7 @@ func (r *recovering) unavailable(ctx context.Context) error {
 	}
 	for _, reason := range q.Reasons {
 		if reason.Reason == sink.Unavailable {
-			return &problem.Error{Code: cli.Findings, Err: errors.New(command.NotKnownYet + diagnosis.Meaning(&reason)),
+			return &problem.Error{Code: cli.Findings, Err: errors.New(command.NotKnownYet + diagnose.Meaning(&reason)),
 				Fix: problem.Do("%q shows how to restore the partition; then run this again", walpost.Status)}
 		}
 	}

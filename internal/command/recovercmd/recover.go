@@ -21,8 +21,8 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -528,7 +528,7 @@ func (r *recovering) awaitStream(ctx context.Context, p *cli.Progress) {
 			return
 		}
 		live := status.FetchLive(ctx, r.Config.Admin.Listen, info)
-		if info.Active && (live == nil || live.Streaming && !live.StillLooking()) {
+		if info.Active && (live == nil || live.Slot.Streaming && !live.StillLooking()) {
 			return
 		}
 		p.Note("waiting until the relay streams again")
@@ -607,14 +607,14 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 		if r.older == nil || r.older.PID != p.PID || r.older.Prepared != p.Prepared {
 			r.older = p // said once, and not again with each second
 		}
-		return diagnosis.OlderText(r.older), false, nil
+		return diagnose.OlderText(r.older), false, nil
 	}
 	if p := info.Unaged; p == nil || p.PID != r.unaged {
 		if r.unaged, r.unagedSince = 0, time.Now(); p != nil {
 			r.unaged = p.PID
 		}
 	} else if info.Active && time.Since(r.unagedSince) > pg.LongWait {
-		return "the backfill has not started yet. " + diagnosis.UnagedText(p), false, nil
+		return "the backfill has not started yet. " + diagnose.UnagedText(p), false, nil
 	}
 	if r.Running != nil || info.Active || strings.Contains(info.HolderApplication, "walpost") {
 		return "the relay is backfilling the missing events", false, nil

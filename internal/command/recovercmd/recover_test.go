@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -74,9 +74,9 @@ func TestRecoverBesideWaitingEvents(t *testing.T) {
 	t.Parallel()
 	active := &slot.Info{Active: true}
 	for want, got := range map[string]string{
-		"the relay is stalled: no column payload": noGapText(active, &diagnosis.Instance{State: "holding", Detail: new("no column payload")}),
+		"the relay is stalled: no column payload": noGapText(active, &diagnose.Status{State: "holding", Detail: new("no column payload")}),
 		"no relay is reading the slot":            noGapText(&slot.Info{}, nil),
-		"nothing is known to be missing":          noGapText(active, &diagnosis.Instance{State: "streaming"}),
+		"nothing is known to be missing":          noGapText(active, &diagnose.Status{State: "streaming"}),
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)

@@ -15,9 +15,9 @@ import (
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/sink"
@@ -229,7 +229,7 @@ func (r *replaying) count(ctx context.Context) error {
 			return err
 		}
 		if open := info.RestartPinner; open != nil {
-			p.Newer.open = diagnosis.Pinner(open) + "; to end it: " + open.End()
+			p.Newer.open = diagnose.Pinner(open) + "; to end it: " + open.End()
 		}
 	}
 	if err := r.lookAtLedger(ctx); err != nil {

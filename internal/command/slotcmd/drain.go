@@ -145,7 +145,7 @@ func (r *slotRun) awaitCompared(ctx context.Context, p *cli.Progress, wait time.
 // holding asks the relay what holds it: the one in this process, or else the one that runs.
 func (r *slotRun) holding(ctx context.Context) command.Problems {
 	if live := r.QueryRelay(ctx, r.info); live != nil {
-		return command.ProblemsOf(live.Findings())
+		return command.ProblemsOf(live.Faults())
 	}
 	return nil
 }

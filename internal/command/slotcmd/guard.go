@@ -14,8 +14,8 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/slot"
 )
@@ -44,7 +44,7 @@ func (r *slotRun) watch(ctx context.Context, once bool) error {
 		}
 		if once {
 			if err == nil && v.Stage >= guard.Urgent {
-				err = &problem.Error{Text: diagnosis.WALText(r.info, &v), Fix: v.Hint(r.info)}
+				err = &problem.Error{Text: diagnose.WALText(r.info, &v), Fix: v.Hint(r.info)}
 			}
 			if err != nil {
 				return &problem.Error{Code: cli.Findings, Err: err}
@@ -70,7 +70,7 @@ func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	}
 	exit := func(err error) error {
 		if why, refused := errors.AsType[guard.Refusal](err); refused {
-			return &problem.Error{Code: cli.Findings, Err: errors.New(diagnosis.WALText(r.info, v) + "; the WAL was not released: " + why.Error()), Fix: v.Hint(r.info)}
+			return &problem.Error{Code: cli.Findings, Err: errors.New(diagnose.WALText(r.info, v) + "; the WAL was not released: " + why.Error()), Fix: v.Hint(r.info)}
 		}
 		return err
 	}
@@ -109,9 +109,9 @@ func (r *slotRun) stillHeld(ctx context.Context) error {
 	if v.Stage < guard.Release || v.Fault != guard.Transaction {
 		return nil
 	}
-	text, hint := "the slot is advanced, but "+diagnosis.WALText(now, &v), "run this again in a minute"
+	text, hint := "the slot is advanced, but "+diagnose.WALText(now, &v), "run this again in a minute"
 	if p := now.RestartPinner; p != nil {
-		text, hint = text+"; "+diagnosis.Pinner(p), p.End()+"; then "+hint
+		text, hint = text+"; "+diagnose.Pinner(p), p.End()+"; then "+hint
 	}
 	return &problem.Error{Code: cli.Findings, Err: errors.New(text), Fix: problem.Plain(hint)}
 }

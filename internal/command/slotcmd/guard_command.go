@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/slot"
 )
@@ -40,6 +40,6 @@ func printVerdict(a *command.App, v *guard.Verdict, i *slot.Info) error {
 	if a.JSON() {
 		return cli.WriteJSON(a.Stdout, command.NewGuardReport(v))
 	}
-	_, err := fmt.Fprintf(a.Stdout, "%s: %s\n", v.Stage, diagnosis.WALText(i, v))
+	_, err := fmt.Fprintf(a.Stdout, "%s: %s\n", v.Stage, diagnose.WALText(i, v))
 	return err
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
@@ -83,7 +83,7 @@ func (r *slotRun) idle(ctx context.Context) (err error) {
 	if len(users) == 0 && !r.info.Active {
 		return nil
 	}
-	who := diagnosis.Holder(r.info)
+	who := diagnose.Holder(r.info)
 	if len(users) > 0 {
 		list := make([]string, len(users))
 		for i, u := range users {

@@ -18,7 +18,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -62,7 +62,7 @@ func showStatus(a *command.App, cmd *cobra.Command) error {
 }
 
 // statusOfOne is status for the current share.
-func statusOfOne(a *command.App, cmd *cobra.Command) (*diagnosis.Report, error) {
+func statusOfOne(a *command.App, cmd *cobra.Command) (*diagnose.Report, error) {
 	cfg, err := a.Load(config.NeedPostgres)
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func statusOfOne(a *command.App, cmd *cobra.Command) (*diagnosis.Report, error) 
 }
 
 // statusOf prints the status of one slot or cursor. The error has the exit code.
-func statusOf(ctx context.Context, a *command.App, cfg *config.Config) (*diagnosis.Report, error) {
+func statusOf(ctx context.Context, a *command.App, cfg *config.Config) (*diagnose.Report, error) {
 	_ = a.ChoosePublication(ctx, cfg) // an unreachable server is a finding
 	f, err := a.Gatherer(cfg).Gather(ctx)
 	if err != nil {
@@ -80,7 +80,7 @@ func statusOf(ctx context.Context, a *command.App, cfg *config.Config) (*diagnos
 	if f.WrongSource != nil && !f.HadSlot {
 		return nil, f.WrongSource
 	}
-	r := diagnosis.Diagnose(f)
+	r := diagnose.Diagnose(f)
 	// Without PostgreSQL, only an instance can supply the fields.
 	described := f.Unreachable == nil || f.Relay != nil && pg.IsPassing(f.Unreachable)
 	switch {
@@ -108,7 +108,7 @@ func statusOf(ctx context.Context, a *command.App, cfg *config.Config) (*diagnos
 }
 
 // unprintedHint returns a hint, or nil if the text output has printed all of it after "Next:".
-func unprintedHint(a *command.App, r *diagnosis.Report, hint *problem.Remedy) *problem.Remedy {
+func unprintedHint(a *command.App, r *diagnose.Report, hint *problem.Remedy) *problem.Remedy {
 	if !a.JSON() && hint.After(r.First().Next) == nil {
 		return nil
 	}
@@ -116,7 +116,7 @@ func unprintedHint(a *command.App, r *diagnosis.Report, hint *problem.Remedy) *p
 }
 
 // statusExit fails for the findings that announced maintenance does not explain.
-func statusExit(a *command.App, f *diagnosis.Facts, r *diagnosis.Report) error {
+func statusExit(a *command.App, f *diagnose.Facts, r *diagnose.Report) error {
 	var unexplained []health.Finding
 	for _, x := range r.Findings {
 		if f.Maintenance == nil || !x.Planned {

@@ -5,20 +5,19 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 )
 
 // cursorReport is the JSON of status with polling. Fields are added and never renamed; null is what is not known.
 type cursorReport struct {
 	reportHealth
-	Relay       *diagnosis.Instance `json:"relay"`
-	Cursor      *reportCursor       `json:"cursor"` // null: there is none
-	Gaps        []admin.Gap         `json:"gaps"`
-	Quarantine  *reportQuarantine   `json:"quarantine"`
-	Maintenance *admin.Maintenance  `json:"maintenance"`          // null: none is announced
-	KafkaOnly   int64               `json:"kafka_only_events"`    // published, and lost by the database
-	Older       bool                `json:"older_rows_undecided"` // init has found rows from before the cursor
+	Relay       *reportRelay          `json:"relay"`
+	Cursor      *reportCursor         `json:"cursor"` // null: there is none
+	Gaps        []diagnose.Gap        `json:"gaps"`
+	Quarantine  *reportQuarantine     `json:"quarantine"`
+	Maintenance *diagnose.Maintenance `json:"maintenance"`          // null: none is announced
+	KafkaOnly   int64                 `json:"kafka_only_events"`    // published, and lost by the database
+	Older       bool                  `json:"older_rows_undecided"` // init has found rows from before the cursor
 }
 
 type reportCursor struct {
@@ -32,13 +31,13 @@ type reportCursor struct {
 	Since      *time.Time `json:"waiting_since"`
 }
 
-func printCursorStatus(a *command.App, f *diagnosis.Facts, found *diagnosis.Report) error {
+func printCursorStatus(a *command.App, f *diagnose.Facts, found *diagnose.Report) error {
 	r := cursorReport{
-		reportHealth: newReportHealth(a, f, found), Relay: f.Relay, Gaps: admin.GapsFrom(f.Gaps), KafkaOnly: f.KafkaOnly.Events, Older: f.Older,
-		Maintenance: admin.MaintenanceFrom(f.Maintenance), Quarantine: newReportQuarantine(f),
+		reportHealth: newReportHealth(a, f, found), Relay: newReportRelay(f.Relay), Gaps: diagnose.GapsFrom(f.Gaps), KafkaOnly: f.KafkaOnly.Events, Older: f.Older,
+		Maintenance: diagnose.MaintenanceFrom(f.Maintenance), Quarantine: newReportQuarantine(f),
 	}
 	if c := f.Cursor; c != nil {
-		r.Cursor = &reportCursor{Name: f.Name, Table: c.Outbox, Held: c.Held, Owner: c.Owner, LeaseUntil: admin.Instant(c.LeaseUntil), Windows: c.Windows, Since: admin.Instant(f.WaitingSince)}
+		r.Cursor = &reportCursor{Name: f.Name, Table: c.Outbox, Held: c.Held, Owner: c.Owner, LeaseUntil: diagnose.Instant(c.LeaseUntil), Windows: c.Windows, Since: diagnose.Instant(f.WaitingSince)}
 		if knowsWaiting(f) {
 			r.Cursor.Waiting = &f.Waiting
 		}
@@ -46,6 +45,6 @@ func printCursorStatus(a *command.App, f *diagnosis.Facts, found *diagnosis.Repo
 	return cli.WriteJSON(a.Stdout, r)
 }
 
-func knowsWaiting(f *diagnosis.Facts) bool {
-	return !f.Unknown(diagnosis.OfWaitingRows) && f.CursorErr == nil && f.Clone == nil
+func knowsWaiting(f *diagnose.Facts) bool {
+	return !f.Unknown(diagnose.OfWaitingRows) && f.CursorErr == nil && f.Clone == nil
 }

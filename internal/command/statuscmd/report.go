@@ -8,8 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
@@ -22,21 +21,21 @@ type statusReport struct {
 	At     time.Time `json:"at"`     // by PostgreSQL's clock
 	Source string    `json:"source"` // instance, or postgres when none answered
 	reportHealth
-	Relay       *diagnosis.Instance `json:"relay"`
-	Slot        reportSlot          `json:"slot"`
-	WAL         command.GuardReport `json:"wal_guard"`
-	Publication reportPublication   `json:"publication"`
-	Gaps        []admin.Gap         `json:"gaps"`
-	Quarantine  *reportQuarantine   `json:"quarantine"` // null: there is none
-	Server      reportServer        `json:"server"`
-	Maintenance *admin.Maintenance  `json:"maintenance"`          // null: none is announced
-	KafkaOnly   int64               `json:"kafka_only_events"`    // published, and lost by the database
-	Standbys    []reportStandby     `json:"standbys"`             // standbys that the DSN names
-	Topics      *reportTopics       `json:"topics_changed"`       // null: not within a week
-	Older       bool                `json:"older_rows_undecided"` // init has found rows from before the slot
+	Relay       *reportRelay          `json:"relay"`
+	Slot        reportSlot            `json:"slot"`
+	WAL         command.GuardReport   `json:"wal_guard"`
+	Publication reportPublication     `json:"publication"`
+	Gaps        []diagnose.Gap        `json:"gaps"`
+	Quarantine  *reportQuarantine     `json:"quarantine"` // null: there is none
+	Server      reportServer          `json:"server"`
+	Maintenance *diagnose.Maintenance `json:"maintenance"`          // null: none is announced
+	KafkaOnly   int64                 `json:"kafka_only_events"`    // published, and lost by the database
+	Standbys    []reportStandby       `json:"standbys"`             // standbys that the DSN names
+	Topics      *reportTopics         `json:"topics_changed"`       // null: not within a week
+	Older       bool                  `json:"older_rows_undecided"` // init has found rows from before the slot
 	// Snapshot is "owed" or "running" until the initial snapshot is delivered.
-	Snapshot     diagnosis.SnapshotState     `json:"snapshot,omitempty"`
-	SnapshotDone *diagnosis.SnapshotProgress `json:"snapshot_progress,omitempty"`
+	Snapshot     diagnose.SnapshotState     `json:"snapshot,omitempty"`
+	SnapshotDone *diagnose.SnapshotProgress `json:"snapshot_progress,omitempty"`
 	// Deleting are the tables whose rows the application deletes: a lost slot loses their events.
 	Deleting []string `json:"application_deletes_from,omitempty"`
 }
@@ -55,7 +54,7 @@ type reportTopics struct {
 }
 
 type reportSlot struct {
-	admin.Slot
+	diagnose.Slot
 	LagSeconds *float64 `json:"lag_seconds"`
 }
 
@@ -79,13 +78,13 @@ type reportServer struct {
 
 // reportHealth is the part that all forms of status have. Problems and Findings are the same list.
 type reportHealth struct {
-	Healthy  bool              `json:"healthy"`
-	Verdict  diagnosis.Verdict `json:"verdict"`
-	Findings []health.Finding  `json:"findings"`
-	Problems []reportProblem   `json:"problems"`
-	Notes    []health.Finding  `json:"notes,omitempty"`
+	Healthy  bool             `json:"healthy"`
+	Verdict  diagnose.Verdict `json:"verdict"`
+	Findings []health.Finding `json:"findings"`
+	Problems []reportProblem  `json:"problems"`
+	Notes    []health.Finding `json:"notes,omitempty"`
 
-	Instances []diagnosis.Replica `json:"instances,omitempty"`
+	Instances []diagnose.Replica `json:"instances,omitempty"`
 }
 
 // reportStandby says whether a failover to a standby keeps the slot.
@@ -104,14 +103,14 @@ func newReportStandby(s *slot.OnStandby) reportStandby {
 	return r
 }
 
-func newReportQuarantine(f *diagnosis.Facts) *reportQuarantine {
+func newReportQuarantine(f *diagnose.Facts) *reportQuarantine {
 	if f.Quarantine == nil {
 		return nil
 	}
 	return &reportQuarantine{Events: f.Quarantine.Events, Behind: f.Quarantine.Behind}
 }
 
-func newReportHealth(a *command.App, f *diagnosis.Facts, found *diagnosis.Report) reportHealth {
+func newReportHealth(a *command.App, f *diagnose.Facts, found *diagnose.Report) reportHealth {
 	r := reportHealth{Healthy: len(found.Findings) == 0, Verdict: found.Verdict, Findings: slices.Clone(found.Findings), Problems: []reportProblem{}, Notes: found.Notes}
 	r.Instances = f.Replicas()
 	for i := range r.Findings {
@@ -123,15 +122,15 @@ func newReportHealth(a *command.App, f *diagnosis.Facts, found *diagnosis.Report
 }
 
 // printStatus writes the JSON of a slot.
-func printStatus(a *command.App, cfg *config.Config, f *diagnosis.Facts, found *diagnosis.Report) error {
+func printStatus(a *command.App, cfg *config.Config, f *diagnose.Facts, found *diagnose.Report) error {
 	i := f.Slot
 	r := statusReport{
-		At: f.At, Source: "postgres", reportHealth: newReportHealth(a, f, found), Relay: f.Relay, Older: f.Older, Deleting: f.Deleting,
+		At: f.At, Source: "postgres", reportHealth: newReportHealth(a, f, found), Relay: newReportRelay(f.Relay), Older: f.Older, Deleting: f.Deleting,
 		Snapshot: f.Snapshot, SnapshotDone: f.SnapshotDone,
-		Slot: reportSlot{Slot: admin.SlotFrom(i)}, Maintenance: admin.MaintenanceFrom(f.Maintenance), WAL: command.NewGuardReport(&f.WAL),
-		Publication: reportPublication{Name: cfg.Postgres.Publication, OK: f.PublicationErr == nil && !f.Unknown(diagnosis.OfPublication), Tables: catalog.TableNames(f.Tables)},
+		Slot: reportSlot{Slot: diagnose.SlotFrom(i)}, Maintenance: diagnose.MaintenanceFrom(f.Maintenance), WAL: command.NewGuardReport(&f.WAL),
+		Publication: reportPublication{Name: cfg.Postgres.Publication, OK: f.PublicationErr == nil && !f.Unknown(diagnose.OfPublication), Tables: catalog.TableNames(f.Tables)},
 		Server:      reportServer{Version: i.ServerVersion, InRecovery: i.InRecovery, CurrentLSN: i.CurrentLSN.String(), SystemID: words.NilIfEmpty(i.SystemID)},
-		Gaps:        admin.GapsFrom(f.Gaps), KafkaOnly: f.KafkaOnly.Events, Standbys: []reportStandby{}, Quarantine: newReportQuarantine(f),
+		Gaps:        diagnose.GapsFrom(f.Gaps), KafkaOnly: f.KafkaOnly.Events, Standbys: []reportStandby{}, Quarantine: newReportQuarantine(f),
 	}
 	for i := range f.Standbys {
 		r.Standbys = append(r.Standbys, newReportStandby(&f.Standbys[i]))

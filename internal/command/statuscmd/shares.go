@@ -11,7 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -26,7 +26,7 @@ func sharesStatus(a *command.App, cmd *cobra.Command, cfg *config.Config) error 
 	stdout, all := a.Stdout, sharesReport{reportHealth: reportHealth{Healthy: true, Findings: []health.Finding{}, Problems: []reportProblem{}}}
 	var out bytes.Buffer
 	a.Stdout = &out
-	var worst *diagnosis.Verdict
+	var worst *diagnose.Verdict
 	err := a.ForEachShare(command.SharesOf(cfg), func() error {
 		if a.Share != command.SharesOf(cfg)[0] {
 			_, _ = fmt.Fprintln(a.Stdout)

@@ -7,7 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/startup"
 	"github.com/walpost/walpost/slot"
@@ -15,7 +15,7 @@ import (
 )
 
 // printStatusText prints the four answers of an incident, and then the details.
-func printStatusText(a *command.App, cfg *config.Config, f *diagnosis.Facts, r *diagnosis.Report) error {
+func printStatusText(a *command.App, cfg *config.Config, f *diagnose.Facts, r *diagnose.Report) error {
 	next := "nothing to do"
 	if first := r.First(); first != nil {
 		if next = "see the error below"; first.Next != nil {
@@ -57,8 +57,8 @@ func printStatusText(a *command.App, cfg *config.Config, f *diagnosis.Facts, r *
 	return t.Flush()
 }
 
-func instanceRows(t *cli.Table, l *diagnosis.Instance, verdict health.Code) {
-	t.Row("published", words.Plural(l.Published, "event"), fmt.Sprintf("%.0f/s, %d in flight", l.PublishedSec, l.InFlight))
+func instanceRows(t *cli.Table, l *diagnose.Status, verdict health.Code) {
+	t.Row("published", words.Plural(l.Published.Events, "event"), fmt.Sprintf("%.0f/s, %d in flight", l.Published.PerSecond, l.InFlight.Events))
 	if why := l.Protection.Fence; why != nil {
 		t.Row("at-least-once", "fence off", *why)
 	}
@@ -76,7 +76,7 @@ func instanceRows(t *cli.Table, l *diagnosis.Instance, verdict health.Code) {
 	}
 }
 
-func slotRows(t *cli.Table, f *diagnosis.Facts) {
+func slotRows(t *cli.Table, f *diagnose.Facts) {
 	i := f.Slot
 	switch {
 	case !i.Exists && f.Unreachable != nil:
@@ -86,7 +86,7 @@ func slotRows(t *cli.Table, f *diagnosis.Facts) {
 	case i.WALStatus == "lost":
 		t.Row("slot", i.Name, "lost")
 	case i.Active:
-		t.Row("slot", i.Name, "active, "+diagnosis.Holder(i))
+		t.Row("slot", i.Name, "active, "+diagnose.Holder(i))
 	default:
 		t.Row("slot", i.Name, "not active")
 	}
@@ -95,7 +95,7 @@ func slotRows(t *cli.Table, f *diagnosis.Facts) {
 			t.Row("", "", "last known state, from before "+words.Stamp(f.At))
 		}
 		if p := i.RestartPinner; p != nil {
-			t.Row("", "", "WAL is retained by "+diagnosis.Pinner(p))
+			t.Row("", "", "WAL is retained by "+diagnose.Pinner(p))
 			t.Row("", "", "to release it: "+p.End())
 		}
 		confirmed, lag := "unknown", words.Size(i.LagBytes)
@@ -107,7 +107,7 @@ func slotRows(t *cli.Table, f *diagnosis.Facts) {
 		}
 		t.Row("confirmed", confirmed, "lag "+lag+", retained WAL "+words.Size(i.RetainedBytes)+" of "+command.WALAllowed(i.LimitBytes))
 	}
-	if others := diagnosis.OthersText(i, &f.WAL); others != "" {
+	if others := diagnose.OthersText(i, &f.WAL); others != "" {
 		t.Row("WAL", "", others)
 	}
 	for i := range f.Standbys {
@@ -127,10 +127,10 @@ func standbyRow(t *cli.Table, s *slot.OnStandby) {
 	}
 }
 
-func publicationRow(t *cli.Table, cfg *config.Config, f *diagnosis.Facts) {
+func publicationRow(t *cli.Table, cfg *config.Config, f *diagnose.Facts) {
 	state := "publishes " + words.FirstNames(catalog.TableNames(f.Tables))
 	switch {
-	case f.Unknown(diagnosis.OfPublication) && f.Published == nil && f.PublicationErr == nil:
+	case f.Unknown(diagnose.OfPublication) && f.Published == nil && f.PublicationErr == nil:
 		state = "state unknown"
 	case f.PublicationErr != nil:
 		state = "missing or misconfigured: see below"
@@ -140,7 +140,7 @@ func publicationRow(t *cli.Table, cfg *config.Config, f *diagnosis.Facts) {
 	t.Row("publication", cfg.Postgres.Publication, state)
 }
 
-func cursorRows(t *cli.Table, f *diagnosis.Facts) {
+func cursorRows(t *cli.Table, f *diagnose.Facts) {
 	c := f.Cursor
 	if c == nil {
 		state := "does not exist"
@@ -158,7 +158,7 @@ func cursorRows(t *cli.Table, f *diagnosis.Facts) {
 	waiting := words.Plural(f.Waiting, "event")
 	if !knowsWaiting(f) {
 		waiting = "unknown"
-	} else if f.Waiting == diagnosis.MostWaiting {
+	} else if f.Waiting == diagnose.MostWaiting {
 		waiting = "at least " + waiting
 	}
 	since := "in " + words.Plural(c.Windows, "window")
@@ -169,7 +169,7 @@ func cursorRows(t *cli.Table, f *diagnosis.Facts) {
 }
 
 // storeRows show walpost's tables. Their causes are in the findings.
-func storeRows(t *cli.Table, f *diagnosis.Facts) {
+func storeRows(t *cli.Table, f *diagnose.Facts) {
 	if f.Snapshot != "" {
 		detail := "the existing rows are published before the slot's events"
 		if f.SnapshotDone != nil {

@@ -11,8 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/debezium/takeover"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
@@ -37,7 +36,7 @@ type planFinding struct {
 }
 
 type planSlot struct {
-	admin.Slot
+	diagnose.Slot
 	// FirstUnconfirmed is when the first transaction was committed that will come.
 	FirstUnconfirmed *time.Time `json:"first_unconfirmed_at"`
 }
@@ -69,12 +68,12 @@ type planProtection struct {
 func newPlanReport(file string, p *takeover.Plan) planReport {
 	r := planReport{
 		File: file, Result: "possible", Findings: []planFinding{}, Steps: append([]takeover.Step{}, p.Steps...),
-		Slot:        planSlot{Slot: admin.SlotFrom(p.Slot)},
+		Slot:        planSlot{Slot: diagnose.SlotFrom(p.Slot)},
 		Publication: planPublication{Name: p.Publication.Name, Others: catalog.TableNames(p.Publication.Others), Statements: []string{}},
 		Tables:      catalog.TableNames(p.Tables),
 		Stored: planStored{
 			Place: words.NilIfEmpty(p.Stored.Place), Connector: p.Stored.Connector, State: string(p.Stored.State), Text: p.Stored.Text,
-			FlushedLSN: admin.Position(p.Stored.Flushed), DeliveredLSN: admin.Position(p.Stored.Delivered),
+			FlushedLSN: diagnose.Position(p.Stored.Flushed), DeliveredLSN: diagnose.Position(p.Stored.Delivered),
 		},
 		Protection: planProtection{Usable: p.Protection.Usable, Text: p.Protection.Text, Statements: append([]string{}, p.Protection.Statements...)},
 	}
@@ -121,7 +120,7 @@ func writePlanState(t *cli.Table, p *takeover.Plan) {
 	case !i.Exists:
 		t.Row("slot", i.Name+", does not exist")
 	case i.Active:
-		t.Row("slot", i.Name+", active: "+diagnosis.Holder(i))
+		t.Row("slot", i.Name+", active: "+diagnose.Holder(i))
 	default:
 		t.Row("slot", i.Name+", not active")
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/verify"
 )
 
@@ -26,7 +26,7 @@ type reportVerified struct {
 	Counts      map[string]int64     `json:"counts"` // of findings, by kind
 	Findings    []reportFinding      `json:"findings"`
 	Replay      *string              `json:"replay"` // publishes what is missing or wrong, at most 1,000 events; null: nothing is, or "walpost recover" comes first
-	Gaps        []admin.Gap          `json:"gaps"`   // open gaps: with one, nothing is proven
+	Gaps        []diagnose.Gap       `json:"gaps"`   // open gaps: with one, nothing is proven
 	GivenUp     []checkpoint.GivenUp `json:"gaps_given_up,omitempty"`
 	Deleting    []string             `json:"application_deletes_from,omitempty"` // tables: with one, nothing is proven
 	LeftOut     []string             `json:"tables_left_out,omitempty"`          // likewise

@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
-	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/sink"
 )
@@ -21,7 +21,7 @@ func printVerified(a *command.App, result *Result) error {
 	text := sentence(r, gap)
 	if a.JSON() {
 		out := verifiedJSON(a, r, refill, pending, text)
-		out.Gaps, out.GivenUp, out.Fingerprint = admin.GapsFrom(gaps), r.GivenUp, Fingerprint(r)
+		out.Gaps, out.GivenUp, out.Fingerprint = diagnose.GapsFrom(gaps), r.GivenUp, Fingerprint(r)
 		return cli.WriteJSON(a.Stdout, out)
 	}
 	if err := a.Say(text); err != nil {

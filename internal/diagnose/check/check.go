@@ -1,4 +1,4 @@
-// Package check gathers the facts for "walpost check", and lets package diagnosis judge them.
+// Package check gathers the facts for "walpost check", and lets package diagnose judge them.
 //
 // It only reads from the servers: it takes no slot, lease or lock, registers no schema, and has no producer ID or group membership.
 // It is therefore safe beside a running relay.
@@ -17,7 +17,6 @@ import (
 	"github.com/walpost/walpost/internal/debezium/registry"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 )
 
 // Options of Run.
@@ -31,26 +30,26 @@ type Options struct {
 }
 
 // Run checks PostgreSQL, Kafka and the schema registry concurrently. It returns an error only for an invalid configuration.
-func Run(ctx context.Context, opt Options) (diagnosis.CheckReport, error) {
+func Run(ctx context.Context, opt Options) (Report, error) {
 	cfg := opt.Config
 	db, err := newDatabase(opt)
 	if err != nil {
-		return diagnosis.CheckReport{}, err
+		return Report{}, err
 	}
 	var kafka *client.Client
 	brokerCreates := db.outbox.AskTopics && !cfg.Topics.Create
 	if cfg.Sink == config.SinkKafka {
 		if kafka, err = connection.KafkaClient(cfg, opt.ReadFile, "check"); err != nil {
-			return diagnosis.CheckReport{}, err
+			return Report{}, err
 		}
 	}
 
 	var postgres, others sync.WaitGroup
-	var kafkaReport, registryReport diagnosis.CheckReport
+	var kafkaReport, registryReport Report
 	postgres.Go(func() { db.gather(ctx) })
 	if opt.Connector != nil {
 		others.Go(func() {
-			registryReport = diagnosis.CheckRegistries(probeRegistries(ctx, opt, func() registry.Topics {
+			registryReport = JudgeRegistries(probeRegistries(ctx, opt, func() registry.Topics {
 				postgres.Wait()
 				return db.topics.forRegistry(opt.Connector.Spec)
 			}))
@@ -63,7 +62,7 @@ func Run(ctx context.Context, opt Options) (diagnosis.CheckReport, error) {
 		}, brokerCreates)
 		postgres.Wait()
 		wanted := db.wanted()
-		kafkaReport = diagnosis.CheckKafka(diagnosis.CheckKafkaFacts{
+		kafkaReport = JudgeKafka(KafkaFacts{
 			Cluster: cluster, Now: time.Now(), Mechanism: cfg.Kafka.SASL.Mechanism, Username: cfg.Kafka.SASL.Username,
 			TransactionalID: wanted.TransactionalID, Group: wanted.Group, Sampled: db.topics.sampled, NotAllowed: db.topics.notAllowed,
 			Create: cfg.Topics.Create, BrokerCreates: brokerCreates, Placement: samplePlacement(ctx, kafka, cfg, &cluster),
@@ -73,8 +72,8 @@ func Run(ctx context.Context, opt Options) (diagnosis.CheckReport, error) {
 	}
 	postgres.Wait()
 	others.Wait()
-	tempReport := diagnosis.CheckTempDir(tryTempDir(), cfg.Source == config.SourcePoll)
-	return diagnosis.JoinChecks(diagnosis.CheckPostgres(db.facts), kafkaReport, registryReport, tempReport), nil
+	tempReport := JudgeTempDir(tryTempDir(), cfg.Source == config.SourcePoll)
+	return Join(JudgePostgres(db.facts), kafkaReport, registryReport, tempReport), nil
 }
 
 // tryTempDir creates and removes a file where a comparison with Kafka would.

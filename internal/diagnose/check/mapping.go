@@ -6,7 +6,6 @@ import (
 
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/debezium/start"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot/catalog"
@@ -15,10 +14,10 @@ import (
 // mappingChecks are the checks that differ between walpost's own configuration and a connector's file.
 type mappingChecks interface {
 	// checkColumns compares the tables with the mapping.
-	checkColumns(context.Context) diagnosis.CheckOutcome
+	checkColumns(context.Context) Outcome
 	// planPublication fills in o, and returns true, if init or the relay's start still has to create or extend the
 	// publication. firstStart means that there is no slot.
-	planPublication(ctx context.Context, o *diagnosis.CheckObject, exists, firstStart bool) bool
+	planPublication(ctx context.Context, o *Object, exists, firstStart bool) bool
 	// routeSample finds the topics of a sample of the rows.
 	routeSample(context.Context)
 }
@@ -33,7 +32,7 @@ type connectorChecks struct {
 	unpublished error // why the connector cannot get its publication
 }
 
-func (c ownChecks) checkColumns(ctx context.Context) (result diagnosis.CheckOutcome) {
+func (c ownChecks) checkColumns(ctx context.Context) (result Outcome) {
 	err := setup.CheckTables(ctx, c.conn, setup.Desired{Tables: c.tables, CheckIDs: tablecheck.CheckIDs(c.cfg), CheckTable: c.outbox.CheckTable})
 	if err == nil {
 		err = tablecheck.CheckSnapshotConditions(ctx, c.conn, c.cfg, c.tables)
@@ -47,15 +46,15 @@ func (c ownChecks) checkColumns(ctx context.Context) (result diagnosis.CheckOutc
 	return result
 }
 
-func (c *connectorChecks) checkColumns(ctx context.Context) diagnosis.CheckOutcome {
+func (c *connectorChecks) checkColumns(ctx context.Context) Outcome {
 	if !c.facts.Server.OK() { // the connector's start would fail for the same reason
-		return diagnosis.CheckOutcome{}
+		return Outcome{}
 	}
 	c.options.Config = c.hosts.Config()
 	started, err := debezium.Start(ctx, c.options)
 	if errors.Is(err, catalog.ErrPublication) {
 		c.unpublished = err
-		return diagnosis.CheckOutcome{}
+		return Outcome{}
 	}
 	if err != nil {
 		return outcome(err)
@@ -71,21 +70,21 @@ func (c *connectorChecks) checkColumns(ctx context.Context) diagnosis.CheckOutco
 	return result
 }
 
-func (ownChecks) planPublication(_ context.Context, o *diagnosis.CheckObject, exists, firstStart bool) bool {
+func (ownChecks) planPublication(_ context.Context, o *Object, exists, firstStart bool) bool {
 	o.NeverCreated = !exists && firstStart
 	return o.NeverCreated
 }
 
-func (c *connectorChecks) planPublication(ctx context.Context, o *diagnosis.CheckObject, exists, firstStart bool) bool {
+func (c *connectorChecks) planPublication(ctx context.Context, o *Object, exists, firstStart bool) bool {
 	if c.unpublished != nil {
-		o.CheckOutcome = outcome(c.unpublished)
+		o.Outcome = outcome(c.unpublished)
 		return true
 	}
 	if !c.facts.Tables.OK() || !exists && !firstStart {
 		return false
 	}
 	step, err := start.Plan(ctx, c.conn, start.Options{Spec: c.options.Spec, Tables: c.options.Tables})
-	if o.CheckOutcome = outcome(err); step != nil {
+	if o.Outcome = outcome(err); step != nil {
 		o.Statement = step.Statement
 	}
 	return err != nil || step != nil

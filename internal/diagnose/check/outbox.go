@@ -8,7 +8,6 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/source/setup"
@@ -30,8 +29,10 @@ func (d *database) checkTables(ctx context.Context) {
 		err = setup.CheckTables(ctx, d.conn, setup.Desired{Tables: d.tables})
 	}
 	var warnings []*problem.Error
-	if err == nil {
-		warnings, err = d.source.CheckTables(ctx, d.conn, d.tables)
+	if err == nil && d.facts.Polls {
+		warnings, err = setup.MarkIndexWarnings(ctx, d.conn, d.tables[0], d.cfg.Postgres.MarkColumn)
+	} else if err == nil {
+		warnings, err = setup.PartitionWarnings(ctx, d.conn, d.tables)
 	}
 	if f.Tables = outcome(err); err == nil {
 		f.Tables.Warn(append(warnings, tablecheck.RetentionWarnings(ctx, d.conn, d.cfg, d.tables)...)...)
@@ -98,7 +99,7 @@ func (d *database) checkPrivileges(ctx context.Context) {
 	role := pg.QuoteIfNeeded(f.Role)
 	for _, l := range lacking {
 		what := l.Name + " on " + l.Object
-		f.Lacking = append(f.Lacking, diagnosis.CheckPrivilege{What: what, Grant: "grant " + what + " to " + role, Required: l.Required})
+		f.Lacking = append(f.Lacking, Privilege{What: what, Grant: "grant " + what + " to " + role, Required: l.Required})
 	}
 	for _, t := range d.tables {
 		var owns, filtered bool
@@ -107,18 +108,18 @@ func (d *database) checkPrivileges(ctx context.Context) {
 		}
 		f.MayInit = f.MayInit && owns
 		if filtered {
-			f.Lacking = append(f.Lacking, diagnosis.CheckPrivilege{
+			f.Lacking = append(f.Lacking, Privilege{
 				What: fmt.Sprintf("bypassrls (%s has row-level security)", t), Grant: "alter role " + role + " bypassrls",
 				Required: opt.ReadsRows(),
 			})
 		}
 		if d.cfg.Retention.PartitionsAhead > 0 && !owns {
-			f.Lacking = append(f.Lacking, diagnosis.CheckPrivilege{
+			f.Lacking = append(f.Lacking, Privilege{
 				What: fmt.Sprintf("ownership of %s (for retention.partitions_ahead)", t), Grant: fmt.Sprintf("alter table %s owner to %s", t, role), Required: true,
 			})
 		}
 	}
 	// The line shows only the first few, so the required ones come first.
-	optional := slices.DeleteFunc(slices.Clone(f.Lacking), func(p diagnosis.CheckPrivilege) bool { return p.Required })
-	f.Lacking = append(slices.DeleteFunc(f.Lacking, func(p diagnosis.CheckPrivilege) bool { return !p.Required }), optional...)
+	optional := slices.DeleteFunc(slices.Clone(f.Lacking), func(p Privilege) bool { return p.Required })
+	f.Lacking = append(slices.DeleteFunc(f.Lacking, func(p Privilege) bool { return !p.Required }), optional...)
 }

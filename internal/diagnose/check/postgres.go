@@ -16,12 +16,13 @@ import (
 	"github.com/walpost/walpost/internal/config/connection"
 	"github.com/walpost/walpost/internal/debezium"
 	"github.com/walpost/walpost/internal/kafka/kafkafacts"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay"
+	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/source"
+	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/source/topology"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
@@ -43,10 +44,10 @@ type database struct {
 	mapping mappingChecks
 	hosts   *pg.Hosts
 	conn    *pgx.Conn
-	facts   diagnosis.CheckPostgresFacts
+	facts   PostgresFacts
 
 	beforeUpgrade bool
-	upgrade       diagnosis.CheckUpgradeFacts
+	upgrade       UpgradeFacts
 
 	tables     []catalog.Table
 	unselected error // a selected table is not published
@@ -66,7 +67,7 @@ func newDatabase(opt Options) (*database, error) {
 	}
 	at.ConnectTimeout = cmp.Or(at.ConnectTimeout, connectTimeout)
 	d := &database{cfg: cfg, source: source.Of(cfg), hosts: pg.NewHosts(at, cfg.Postgres.Slot, application), beforeUpgrade: opt.BeforeUpgrade}
-	d.facts = d.source.NewCheckFacts()
+	d.facts = newFacts(cfg)
 	d.facts.Now = time.Now()
 	allow, err := route.NewAllow(cfg.Topics.Allow)
 	d.topics = &topics{allow: allow, sampled: cfg.Messages()}
@@ -126,10 +127,15 @@ func (d *database) describeSession(ctx context.Context) error {
 	return d.conn.QueryRow(ctx, sessionSQL).Scan(&f.Role, &f.Database, &f.Version, &f.WALLevel, &f.Standby)
 }
 
-func outcome(err error) diagnosis.CheckOutcome { return diagnosis.CheckOutcome{Ran: true, Err: err} }
+func outcome(err error) Outcome { return Outcome{Ran: true, Err: err} }
 
 func (d *database) checkServer(ctx context.Context) {
-	d.systemID, d.info = d.source.CheckServer(ctx, d.conn, d.hosts.Config(), application, &d.facts)
+	if d.facts.Polls {
+		d.facts.Server = outcome(setup.CheckPolled(ctx, d.conn))
+		d.systemID, _ = poll.SystemID(ctx, d.conn) // it only completes the names of the ACLs
+	} else {
+		d.systemID, d.info = d.checkSlotServer(ctx)
+	}
 }
 
 // firstShare is the name of the slot or cursor, or that of the cursor's first share.

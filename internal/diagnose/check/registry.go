@@ -10,22 +10,21 @@ import (
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/registry"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 )
 
 // probeRegistries checks the registries of both converters. awaitTopics blocks until the outbox has been sampled.
-func probeRegistries(ctx context.Context, opt Options, awaitTopics func() registry.Topics) []diagnosis.CheckRegistryFacts {
+func probeRegistries(ctx context.Context, opt Options, awaitTopics func() registry.Topics) []RegistryFacts {
 	options := kafkaconnect.Options{JavaVersion: opt.Connector.JavaVersion, Caller: &kafkaconnect.Caller{Context: ctx}}
-	var key, value []diagnosis.CheckRegistryFacts
-	probe := func(name string, role kafkaconnect.Role, spec connectorconfig.ConverterSpec) (list []diagnosis.CheckRegistryFacts) {
+	var key, value []RegistryFacts
+	probe := func(name string, role kafkaconnect.Role, spec connectorconfig.ConverterSpec) (list []RegistryFacts) {
 		converter, err := registry.New(spec.Class, role, spec.Options, options)
 		if err != nil {
-			return []diagnosis.CheckRegistryFacts{{Converter: name, Address: "converter", Err: err}}
+			return []RegistryFacts{{Converter: name, Address: "converter", Err: err}}
 		}
 		for _, p := range registry.Probe(converter) {
-			list = append(list, diagnosis.CheckRegistryFacts{Converter: name, Address: p.Address, Registers: p.Registers, Err: p.Err, Unsure: p.Unsure})
+			list = append(list, RegistryFacts{Converter: name, Address: p.Address, Registers: p.Registers, Err: p.Err, Unsure: p.Unsure})
 		}
-		at := slices.IndexFunc(list, func(f diagnosis.CheckRegistryFacts) bool { return f.Err == nil || f.Unsure })
+		at := slices.IndexFunc(list, func(f RegistryFacts) bool { return f.Err == nil || f.Unsure })
 		if at < 0 {
 			return list
 		}

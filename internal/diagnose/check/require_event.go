@@ -7,7 +7,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -107,12 +106,12 @@ func (all guardTriggers) outboxesOf(guard guardTrigger, configured []catalog.Tab
 	})
 }
 
-func (all guardTriggers) describe(guard guardTrigger, outboxes []catalog.Table) diagnosis.CheckGuard {
+func (all guardTriggers) describe(guard guardTrigger, outboxes []catalog.Table) Guard {
 	insert := all.find(guard.table, "walpost_require_event")
 	updates := slices.DeleteFunc(slices.Clone(all), func(t guardTrigger) bool {
 		return t.table != guard.table || !strings.HasPrefix(t.name, "walpost_require_event_update")
 	})
-	g := diagnosis.CheckGuard{
+	g := Guard{
 		Table:    guard.table.String(),
 		Warn:     guard.args[1] == "warn",
 		Enabled:  insert.enabled && len(updates) > 0,

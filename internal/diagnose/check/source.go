@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -20,9 +20,9 @@ import (
 )
 
 // unlessDenied is outcome, but leaves a check open if it failed for a privilege that is reported already.
-func (d *database) unlessDenied(err error) diagnosis.CheckOutcome {
+func (d *database) unlessDenied(err error) Outcome {
 	if pg.SQLState(err) == pgerrcode.InsufficientPrivilege && len(d.facts.Lacking) > 0 {
-		return diagnosis.CheckOutcome{}
+		return Outcome{}
 	}
 	return outcome(err)
 }
@@ -34,7 +34,7 @@ func (d *database) checkOwnTables(ctx context.Context) {
 	o.Name, o.Seen = "walpost.checkpoint", "the tables in schema walpost are up to date"
 	var exist bool
 	if err := d.conn.QueryRow(ctx, ownTablesSQL).Scan(&exist); err != nil {
-		o.CheckOutcome = outcome(pg.Describe(err))
+		o.Outcome = outcome(pg.Describe(err))
 		return
 	}
 	if o.NeverCreated = !exist; o.NeverCreated {
@@ -53,18 +53,18 @@ func (d *database) checkOwnTables(ctx context.Context) {
 	if schema.LacksOptionalColumns() {
 		o.Seen = "the tables in schema walpost work, and lack optional columns until their owner runs a relay or init"
 	}
-	o.CheckOutcome = d.unlessDenied(err)
+	o.Outcome = d.unlessDenied(err)
 }
 
 // checkSource checks each object that the source consists of.
 func (d *database) checkSource(ctx context.Context) {
 	for i := range d.facts.Objects {
 		switch o := &d.facts.Objects[i]; o.Kind {
-		case diagnosis.PublicationObject:
+		case PublicationObject:
 			d.checkPublication(ctx, o)
-		case diagnosis.SlotObject:
+		case SlotObject:
 			d.checkSlot(ctx, o)
-		case diagnosis.CursorObject:
+		case CursorObject:
 			d.checkCursor(ctx, o)
 		}
 	}
@@ -77,26 +77,26 @@ func (d *database) checkOlderRows(ctx context.Context) {
 	}
 	undecided, err := checkpoint.Undecided(ctx, d.conn, d.firstShare())
 	if err != nil {
-		d.facts.OwnTables.CheckOutcome = d.unlessDenied(err)
+		d.facts.OwnTables.Outcome = d.unlessDenied(err)
 	} else if undecided {
-		d.facts.OlderRows = diagnosis.UndecidedRows(d.facts.Source, d.stored.Epoch == 0)
+		d.facts.OlderRows = diagnose.UndecidedRows(d.source.NewFacts().Source, d.stored.Epoch == 0)
 	}
 }
 
-func (d *database) checkCursor(ctx context.Context, o *diagnosis.CheckObject) {
+func (d *database) checkCursor(ctx context.Context, o *Object) {
 	switch {
 	case d.facts.OwnTables.NeverCreated:
 		o.NeverCreated = true
 	case d.facts.Mapping.OK():
 		o.Seen = "the cursor belongs to this database and to " + d.tables[0].String()
-		o.CheckOutcome = d.unlessDenied(source.CheckCursor(ctx, d.conn, d.cfg.ForShare(o.Name)))
+		o.Outcome = d.unlessDenied(source.CheckCursor(ctx, d.conn, d.cfg.ForShare(o.Name)))
 	}
 }
 
-func (d *database) checkPublication(ctx context.Context, o *diagnosis.CheckObject) {
+func (d *database) checkPublication(ctx context.Context, o *Object) {
 	publication, err := catalog.FindPublication(ctx, d.conn, o.Name)
 	if err != nil {
-		o.CheckOutcome = outcome(err)
+		o.Outcome = outcome(err)
 		return
 	}
 	d.hasPublication = publication != nil
@@ -106,14 +106,14 @@ func (d *database) checkPublication(ctx context.Context, o *diagnosis.CheckObjec
 		return
 	}
 	if d.unselected != nil {
-		o.CheckOutcome = outcome(d.unselected)
+		o.Outcome = outcome(d.unselected)
 		return
 	}
 	published, err := catalog.CheckPublication(ctx, d.conn, o.Name, d.tables)
 	if err == nil && !d.outbox.Connector {
 		err = catalog.CheckComplete(ctx, d.conn, published, d.tables)
 	}
-	if o.CheckOutcome = outcome(err); err == nil {
+	if o.Outcome = outcome(err); err == nil {
 		o.Seen = fmt.Sprintf("publication %q publishes %s and covers the outbox", o.Name, published.Operations())
 		if d.cfg.Postgres.Streaming && health.IsWide(published) {
 			o.Warnings = append(o.Warnings, health.WidePublication(published))
@@ -121,7 +121,7 @@ func (d *database) checkPublication(ctx context.Context, o *diagnosis.CheckObjec
 	}
 }
 
-func (d *database) checkSlot(ctx context.Context, o *diagnosis.CheckObject) {
+func (d *database) checkSlot(ctx context.Context, o *Object) {
 	info := d.info
 	if info == nil {
 		return
@@ -150,7 +150,7 @@ func (d *database) checkSlot(ctx context.Context, o *diagnosis.CheckObject) {
 	if d.facts.Messages {
 		err = slot.WithoutTable(err)
 	}
-	o.CheckOutcome, o.Seen = outcome(err), fmt.Sprintf("slot %q is valid and inactive", info.Name)
+	o.Outcome, o.Seen = outcome(err), fmt.Sprintf("slot %q is valid and inactive", info.Name)
 	if info.Active {
 		o.Seen = fmt.Sprintf("slot %q is valid, and %q streams from it", info.Name, info.HolderApplication)
 	}
@@ -159,7 +159,7 @@ func (d *database) checkSlot(ctx context.Context, o *diagnosis.CheckObject) {
 	}
 	if followers, _ := source.Followers(ctx, d.conn, info); len(followers) > 0 { // only advice
 		standbys := slot.LookAtStandbys(ctx, d.hosts.All(), application, info)
-		if unseen := diagnosis.UnseenStandbys(info.Name, followers, len(standbys)); unseen != nil {
+		if unseen := diagnose.UnseenStandbys(info.Name, followers, len(standbys)); unseen != nil {
 			o.Warnings = append(o.Warnings, problem.New(unseen.Text, unseen.Hint))
 		}
 		for _, s := range standbys {

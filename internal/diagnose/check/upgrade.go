@@ -50,7 +50,7 @@ func (d *database) compareWithRelay(ctx context.Context) {
 	shares, routesRows := checkpoint.Shares(d.cfg.Postgres.Slot, d.cfg.Postgres.Shares), len(d.topics.names) > 0
 	if d.facts.OwnTables.OK() {
 		if err := cmp.Or(d.readTopicsInUse(ctx, shares), d.readClusterInUse(ctx, shares)); err != nil {
-			d.facts.OwnTables.CheckOutcome = d.unlessDenied(pg.Describe(err))
+			d.facts.OwnTables.Outcome = d.unlessDenied(pg.Describe(err))
 		}
 	}
 	if len(d.upgrade.InUse) > 0 {

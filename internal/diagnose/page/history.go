@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -45,7 +45,7 @@ type entry struct {
 	What, Detail string
 }
 
-func (h *history) record(s *admin.Status) {
+func (h *history) record(s *diagnose.Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.noteState(s)
@@ -66,7 +66,7 @@ func (h *history) record(s *admin.Status) {
 	h.counted, h.received, h.published = s.At, s.Received, s.Published.Events
 }
 
-func (h *history) noteState(s *admin.Status) {
+func (h *history) noteState(s *diagnose.Status) {
 	change, state := entry{At: s.At, Severity: health.Warn, What: s.State}, s.State
 	if s.Reason != nil && *s.Reason != s.State {
 		state, change.Detail = state+" "+*s.Reason, health.Label(*s.Reason)
@@ -76,7 +76,7 @@ func (h *history) noteState(s *admin.Status) {
 	}
 	if s.Ready || s.State == string(health.WaitingForSlot) {
 		change.Severity = health.Pass
-	} else if f := s.Live().Unready(); f != nil && f.Code != health.Recovering {
+	} else if f := s.Unready(); f != nil && f.Code != health.Recovering {
 		change.Severity, change.Detail = f.Severity, f.Cause
 	}
 	h.state, h.changes = state, append(h.changes[max(len(h.changes)-mostEntries+1, 0):], change)

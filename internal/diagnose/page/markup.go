@@ -2,6 +2,7 @@ package page
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -162,7 +163,7 @@ func (v *view) instances() g.Node {
 	if len(v.Instances) == 0 {
 		return h.Table(h.Tr(h.Td(h.Class("dim"), g.Text("No relay is connected to PostgreSQL."))))
 	}
-	return h.Table(g.Map(v.Instances, func(i diagnosis.Replica) g.Node {
+	return h.Table(g.Map(v.Instances, func(i diagnose.Replica) g.Node {
 		return h.Tr(
 			h.Td(h.Code(scrubbed(i.ID)), g.If(i.Host != "", h.Div(scrubbed(i.Host)))),
 			h.Td(g.Text(i.Role), g.If(i.Local, aside(g.Text("(this one)")))),
@@ -206,7 +207,11 @@ func labelled(code string) g.Node {
 // hint shows a remedy with its commands as code, without their quotes. It is plain text if it had to be masked or cut.
 func (v *view) hint(r *problem.Remedy) g.Node {
 	r = r.With(v.flags)
-	parts := r.Layout().Restore(cli.Cut(logging.Scrub(r.String()))).Text()
+	if shown := cli.Cut(logging.Scrub(r.String())); shown != r.String() {
+		r = problem.Plain(shown)
+	}
+	parts := r.Export().Remedy("").Text() // with adjacent words joined
+	parts = slices.DeleteFunc(parts, func(p problem.Part) bool { return p.String() == "" })
 	var nodes g.Group
 	for i, part := range parts {
 		if part.Code {

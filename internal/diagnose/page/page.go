@@ -16,9 +16,8 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/singleflight"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -44,8 +43,8 @@ type Page struct {
 	version  string
 	flags    problem.Flags
 	history  history
-	latest   atomic.Pointer[[]admin.Status]
-	facts    singleflight.Query[*diagnosis.Facts]
+	latest   atomic.Pointer[[]diagnose.Status]
+	facts    singleflight.Query[*diagnose.Facts]
 }
 
 // New takes the gatherer of the relay's configuration. flags may be nil.
@@ -60,10 +59,10 @@ func New(g *status.Gatherer, version string, flags problem.Flags) *Page {
 func (p *Page) SetGatherer(g *status.Gatherer) { p.gatherer.Store(g) }
 
 // Record implements admin.Page.
-func (p *Page) Record(s admin.Status) { p.history.record(&s) }
+func (p *Page) Record(s diagnose.Status) { p.history.record(&s) }
 
 // Serve implements admin.Page.
-func (p *Page) Serve(w http.ResponseWriter, r *http.Request, relays []admin.Status) {
+func (p *Page) Serve(w http.ResponseWriter, r *http.Request, relays []diagnose.Status) {
 	p.latest.Store(&relays)
 	f, ok := p.facts.Get(r.Context())
 	if !ok {
@@ -89,15 +88,15 @@ func digest(source string) string {
 	return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
 }
 
-func (p *Page) gathererOf(s *admin.Status) *status.Gatherer {
+func (p *Page) gathererOf(s *diagnose.Status) *status.Gatherer {
 	g := *p.gatherer.Load()
 	g.Operations = true
-	g.Config, g.Instance = g.Config.ForShare(s.Slot.Name), func(context.Context) *admin.Status { return s }
+	g.Config, g.Instance = g.Config.ForShare(s.Slot.Name), func(context.Context) *diagnose.Status { return s }
 	return &g
 }
 
 // gather gives the facts of the relay or, with shares, of the share that is worst off.
-func (p *Page) gather() (worst *diagnosis.Facts) {
+func (p *Page) gather() (worst *diagnose.Facts) {
 	ctx, cancel := context.WithTimeout(context.Background(), gatherTime)
 	defer cancel()
 	severity := health.Pass
@@ -107,7 +106,7 @@ func (p *Page) gather() (worst *diagnosis.Facts) {
 		if err != nil {
 			f = g.Without(err, &s)
 		}
-		found := diagnosis.Diagnose(f).Verdict.Severity
+		found := diagnose.Diagnose(f).Verdict.Severity
 		if worst == nil || found.Worse(severity) || found == severity && worst.Relay.IsStandby() {
 			worst, severity = f, found
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot"
@@ -23,13 +23,13 @@ import (
 func TestForeignTextStaysText(t *testing.T) {
 	t.Parallel()
 	const nasty = `</title><img src=x>" postgres://u:hunter2@db`
-	f := &diagnosis.Facts{
-		Source: diagnosis.SlotSource{},
-		Slot:   &slot.Info{Exists: true, Active: true}, Relay: &diagnosis.Instance{State: "holding", Reason: new("mapping"), Detail: new(nasty), Hint: problem.Plain(nasty)},
+	f := &diagnose.Facts{
+		Source: diagnose.SlotSource{},
+		Slot:   &slot.Info{Exists: true, Active: true}, Relay: &diagnose.Status{State: "holding", Reason: new("mapping"), Detail: new(nasty), Hint: new(nasty)},
 		Quarantine:  &checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{{Topic: nasty, Reason: nasty, Events: 1}}},
 		Gaps:        []checkpoint.Gap{{Reason: nasty, Detail: nasty}},
 		Maintenance: &checkpoint.Maintenance{Reason: nasty},
-		Operations:  []diagnosis.Operation{{Command: nasty, Operator: nasty, Reason: nasty}},
+		Operations:  []diagnose.Operation{{Command: nasty, Operator: nasty, Reason: nasty}},
 		Instances:   []slot.User{{Application: "walpost/s/<img>", Host: "<img>"}},
 	}
 	var b bytes.Buffer
@@ -48,8 +48,8 @@ func TestLabels(t *testing.T) {
 		s := admin.Status{State: string(health.Holding), Reason: new(code.String()), Hint: new("a hint")}
 		p := New(&status.Gatherer{}, "v1", nil)
 		p.Record(s)
-		f := &diagnosis.Facts{
-			Source: diagnosis.SlotSource{}, Slot: &slot.Info{Exists: true, Active: true}, Relay: s.Live(),
+		f := &diagnose.Facts{
+			Source: diagnose.SlotSource{}, Slot: &slot.Info{Exists: true, Active: true}, Relay: &s,
 			Gaps: []checkpoint.Gap{{Reason: checkpoint.KafkaLost}},
 		}
 		var b bytes.Buffer

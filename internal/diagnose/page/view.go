@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/words"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -19,7 +19,7 @@ const mostRows = 20
 
 // view is what the page shows.
 type view struct {
-	diagnosis.Report
+	diagnose.Report
 	Name, Version string
 	At            time.Time
 	Unreachable   bool
@@ -30,7 +30,7 @@ type view struct {
 	Retained            retained
 	Quarantine          *checkpoint.QuarantineSummary
 	Gaps                []gap
-	Instances           []diagnosis.Replica
+	Instances           []diagnose.Replica
 	Timeline            []entry
 
 	flags problem.Flags
@@ -47,14 +47,14 @@ type gap struct {
 	Reason, Extent string
 }
 
-func (p *Page) newView(f *diagnosis.Facts) *view {
+func (p *Page) newView(f *diagnose.Facts) *view {
 	v := &view{
-		Report: diagnosis.Diagnose(f), Name: f.Name, Version: p.version, At: time.Now(), Unreachable: f.Unreachable != nil, Maintenance: f.Maintenance,
+		Report: diagnose.Diagnose(f), Name: f.Name, Version: p.version, At: time.Now(), Unreachable: f.Unreachable != nil, Maintenance: f.Maintenance,
 		Retained: retainedOf(f), Instances: f.Replicas(), flags: p.flags,
 	}
 	v.Findings = slices.Concat(v.Findings[:min(len(v.Findings), mostRows)], v.Notes)
 	samples, changes := p.history.read()
-	if f.Relay != nil && f.Relay.Streaming && len(samples) > 0 {
+	if f.Relay != nil && f.Relay.Slot.Streaming && len(samples) > 0 {
 		last := samples[len(samples)-1]
 		if !math.IsNaN(last.published) {
 			v.Received, v.Published = words.Rate(last.received), words.Rate(last.published)
@@ -67,7 +67,7 @@ func (p *Page) newView(f *diagnosis.Facts) *view {
 	if q := f.Quarantine; q != nil && q.Events > 0 {
 		v.Quarantine = new(*q)
 		v.Quarantine.Reasons = nil
-		groups := diagnosis.GroupQuarantine(q)
+		groups := diagnose.GroupQuarantine(q)
 		for _, group := range groups[:min(len(groups), mostRows)] {
 			if group.Topics != nil {
 				group.Topic += fmt.Sprintf(" and %d more topics", group.TopicCount-1)
@@ -101,7 +101,7 @@ func lagText(seconds float64) string {
 	return words.Age(time.Duration(seconds) * time.Second)
 }
 
-func retainedOf(f *diagnosis.Facts) retained {
+func retainedOf(f *diagnose.Facts) retained {
 	if f.Slot == nil || f.Slot.RetainedBytes == nil {
 		return retained{Size: "none"}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config/connection"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -24,10 +24,10 @@ select distinct substr(name, length($2::text) + 1) from walpost.operator_log, un
  where slot = $1 and command = 'walpost run' and starts_with(name, $2)`
 
 // checkExpiry finds certificates near their end, and topics that discard events.
-func (g *Gatherer) checkExpiry(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) {
+func (g *Gatherer) checkExpiry(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts) {
 	server, own := pg.Certificates(conn)
-	f.NoteExpiry(health.Postgres, diagnosis.RenewServer, server...)
-	f.NoteExpiry(health.Postgres, diagnosis.RenewClient, own...)
+	f.NoteExpiry(health.Postgres, diagnose.RenewServer, server...)
+	f.NoteExpiry(health.Postgres, diagnose.RenewClient, own...)
 	if f.Kafka.At.IsZero() || f.Kafka.Err != nil {
 		return
 	}
@@ -40,7 +40,7 @@ func (g *Gatherer) checkExpiry(ctx context.Context, conn *pgx.Conn, f *diagnosis
 	rows, _ := conn.Query(ctx, keptTopicsSQL, f.Name, stored.KeptEventsPrefix)
 	kept, _ := pgx.CollectRows(rows, pgx.RowTo[string])
 	if q := f.Quarantine; q != nil {
-		for _, r := range diagnosis.GroupQuarantine(q) {
+		for _, r := range diagnose.GroupQuarantine(q) {
 			if r.Topic != "" && !slices.Contains(topics, r.Topic) {
 				topics = append(topics, r.Topic)
 			}
@@ -55,8 +55,8 @@ func (g *Gatherer) checkExpiry(ctx context.Context, conn *pgx.Conn, f *diagnosis
 	f.Topics, _ = kafka.TopicSettings(ctx, topics) // some services do not implement the request
 	f.AddLossyTopics(g.Config.Topics.Lossy, func(topic string) bool { return slices.Contains(kept, topic) }, kafka.ToolFlags())
 	brokers, _ := kafka.BrokerCertificates(ctx)
-	f.NoteExpiry(health.Kafka, diagnosis.RenewBroker, brokers...)
+	f.NoteExpiry(health.Kafka, diagnose.RenewBroker, brokers...)
 	if certificate, _ := kafka.Certificate(); certificate != nil { // the relay reports an invalid one
-		f.NoteExpiry(health.Kafka, diagnosis.RenewKafkaClient, certificate)
+		f.NoteExpiry(health.Kafka, diagnose.RenewKafkaClient, certificate)
 	}
 }

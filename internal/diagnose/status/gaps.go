@@ -13,7 +13,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot/catalog"
@@ -56,8 +56,8 @@ func OpenGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoi
 const countTime = 2 * time.Second
 
 // expose counts the rows that each gap can concern. A gap whose rows cannot be counted in time gets no entry.
-func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts, gaps []checkpoint.Gap) {
-	f.Exposed = make(map[int64]diagnosis.Exposure)
+func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts, gaps []checkpoint.Gap) {
+	f.Exposed = make(map[int64]diagnose.Exposure)
 	deadline := time.Now().Add(countTime)
 	for _, gap := range gaps {
 		if gap.Messages || gap.Reason == checkpoint.OldPrimary || gap.Marks != (checkpoint.Marks{}) {
@@ -66,7 +66,7 @@ func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *diagnosis.Fact
 		if stored.ParseGapProblem(gap.Problem).Backfilled {
 			continue // newer rows are not part of it
 		}
-		var sum diagnosis.Exposure
+		var sum diagnose.Exposure
 		var err error
 		counted := false
 		for _, t := range f.Tables {
@@ -81,7 +81,7 @@ func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *diagnosis.Fact
 }
 
 // count adds a table's rows to sum; see CountWritten.
-func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t catalog.Table, xid string, partitions []uint32, within time.Duration, sum *diagnosis.Exposure) error {
+func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t catalog.Table, xid string, partitions []uint32, within time.Duration, sum *diagnose.Exposure) error {
 	if within < time.Millisecond {
 		return context.DeadlineExceeded
 	}
@@ -98,7 +98,7 @@ func (g *Gatherer) count(ctx context.Context, conn *pgx.Conn, t catalog.Table, x
 
 // CountWritten counts the rows that the transaction xid and later ones wrote; with an empty xid, all rows. limit runs
 // the scan of the table with the caller's timeout. If partitions are given, only their rows count.
-func CountWritten(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t catalog.Table, xid string, limit func(scan func() error) error, partitions ...uint32) (e diagnosis.Exposure, err error) {
+func CountWritten(ctx context.Context, conn *pgx.Conn, cfg *config.Config, t catalog.Table, xid string, limit func(scan func() error) error, partitions ...uint32) (e diagnose.Exposure, err error) {
 	at, table := "null::timestamptz", pg.QuoteQualified(t.Schema, t.Name)
 	if def, err := catalog.FindTable(ctx, conn, t); err == nil && def != nil {
 		def.TimeZone = cfg.Retention.TimeZone

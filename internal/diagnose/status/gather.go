@@ -1,4 +1,4 @@
-// Package status gathers the facts that package diagnosis judges. It asks PostgreSQL, the relay on this
+// Package status gathers the facts that package diagnose judges. It asks PostgreSQL, the relay on this
 // machine and Kafka, each by itself, and changes nothing.
 package status
 
@@ -15,8 +15,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -34,18 +33,18 @@ type Gatherer struct {
 	// Operations says to read the operator log too.
 	Operations bool
 	// Instance gives the relay's status, or nil; nil: it is fetched from admin.listen.
-	Instance func(context.Context) *admin.Status
+	Instance func(context.Context) *diagnose.Status
 
 	surveying bool // nobody waits for the result, and the rows of gaps are not counted
 }
 
 // Gather returns an error only for a configuration that cannot be used. What does not answer is a fact.
-func (g *Gatherer) Gather(ctx context.Context) (*diagnosis.Facts, error) {
+func (g *Gatherer) Gather(ctx context.Context) (*diagnose.Facts, error) {
 	at, err := connection.Postgres(g.Config)
 	if err != nil {
 		return nil, err
 	}
-	var probe diagnosis.Probe
+	var probe diagnose.Probe
 	var probing sync.WaitGroup
 	probing.Go(func() { probe = g.probe(ctx) })
 	f := g.newFacts()
@@ -65,10 +64,10 @@ func (g *Gatherer) Gather(ctx context.Context) (*diagnosis.Facts, error) {
 		}
 		return f, nil
 	}
-	f.Kafka, f.Relay = probe, g.source().Reconcile(f, left, last).Live()
+	f.Kafka, f.Relay = probe, g.source().Reconcile(f, left, last)
 	if id := f.ActiveInstance(); id == "" && f.Clone == nil && probe.Err == nil && !probe.At.IsZero() {
 		f.Clone = g.findClone(ctx, conn, left)
-	} else if id != "" && (f.Relay == nil || !f.Relay.Streaming) {
+	} else if id != "" && (f.Relay == nil || !f.Relay.Slot.Streaming) {
 		f.OfActive = readStall(ctx, conn, f, id)
 	}
 	if !g.surveying { // each instance has its own gauge
@@ -84,9 +83,9 @@ func (g *Gatherer) Gather(ctx context.Context) (*diagnosis.Facts, error) {
 }
 
 // Without gives the facts while PostgreSQL does not answer: what the instance, which may be nil, last knew.
-func (g *Gatherer) Without(cause error, last *admin.Status) *diagnosis.Facts {
+func (g *Gatherer) Without(cause error, last *diagnose.Status) *diagnose.Facts {
 	f := g.newFacts()
-	if f.Unreachable, f.Relay = cause, last.Live(); last != nil {
+	if f.Unreachable, f.Relay = cause, last; last != nil {
 		g.fromInstance(f, last)
 	}
 	g.source().Recall(f, last)
@@ -95,7 +94,7 @@ func (g *Gatherer) Without(cause error, last *admin.Status) *diagnosis.Facts {
 
 func (g *Gatherer) source() source.Source { return source.Of(g.Config) }
 
-func (g *Gatherer) newFacts() *diagnosis.Facts {
+func (g *Gatherer) newFacts() *diagnose.Facts {
 	f := g.source().NewFacts()
 	f.At, f.Listen = time.Now(), g.Config.Admin.Listen
 	f.WaitsOnLoss = g.Config.Kafka.OnLostRecords == config.LostWait && g.Config.Quarantine.Enabled && g.Config.Source != config.SourcePoll
@@ -113,7 +112,7 @@ func (g *Gatherer) connect(ctx context.Context) (*pgx.Conn, error) {
 	return g.source().Connect(ctx, pg.Expiring(at), g.application())
 }
 
-func (g *Gatherer) instance(ctx context.Context) *admin.Status {
+func (g *Gatherer) instance(ctx context.Context) *diagnose.Status {
 	if g.Instance != nil {
 		return g.Instance(ctx)
 	}
@@ -121,7 +120,7 @@ func (g *Gatherer) instance(ctx context.Context) *admin.Status {
 }
 
 // query asks PostgreSQL. It returns the checkpoint, if there is one that this role may read.
-func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, f *diagnosis.Facts) (left *checkpoint.Checkpoint, err error) {
+func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig, f *diagnose.Facts) (left *checkpoint.Checkpoint, err error) {
 	var inRecovery bool
 	if err := conn.QueryRow(ctx, "select now(), pg_is_in_recovery()").Scan(&f.At, &inRecovery); err != nil {
 		return nil, pg.Describe(err)
@@ -159,14 +158,14 @@ func (g *Gatherer) query(ctx context.Context, conn *pgx.Conn, at *pgx.ConnConfig
 	}
 	if errors.Is(f.SlotErr, slot.ErrNotFound) && left != nil && left.Publication == "" { // "walpost slot drop" clears it
 		rows, _ := conn.Query(ctx, droppedSQL, f.Name, left.SavedAt, stored.OperationFailed)
-		f.Dropped, _ = pgx.CollectOneRow(rows, pgx.RowToAddrOfStructByPos[diagnosis.Operation]) // the role may not read the log
+		f.Dropped, _ = pgx.CollectOneRow(rows, pgx.RowToAddrOfStructByPos[diagnose.Operation]) // the role may not read the log
 	}
 	f.Instances, _ = slot.KnownUsers(ctx, conn, f.Name) // a server may refuse to list sessions
 	f.FullLimit = pg.FullLimit(ctx, conn.PgConn(), cmp.Or(left, &checkpoint.Checkpoint{}).Role)
 	f.Found = append(f.Found, FindRecovery(ctx, conn, f.Name)...)
 	if g.Operations {
 		rows, _ := conn.Query(ctx, operationsSQL, f.Name)
-		f.Operations, _ = pgx.CollectRows(rows, pgx.RowToStructByPos[diagnosis.Operation]) // the role may not read the log
+		f.Operations, _ = pgx.CollectRows(rows, pgx.RowToStructByPos[diagnose.Operation]) // the role may not read the log
 	}
 	gaps := f.Gaps
 	if len(gaps) == 0 && f.SlotErr != nil && left != nil { // no relay has recorded the gap yet
@@ -218,7 +217,7 @@ func (g *Gatherer) queryStore(ctx context.Context, each *source.Queries) {
 		claimant, _ := pg.Holder(ctx, conn, pg.ClaimLock+f.Name) // a server may refuse to list locks
 		return conn.QueryRow(ctx, hadTablesSQL, claimant != "").Scan(&f.HadTables)
 	})
-	each.Run(diagnosis.OfGaps, func() (err error) {
+	each.Run(diagnose.OfGaps, func() (err error) {
 		f.Gaps, f.GapsDenied, err = OpenGaps(ctx, conn, f.Name)
 		if i := f.Slot; i != nil && (!i.Exists || len(f.Gaps) > 0 && !i.Active) {
 			f.Locked = slot.SnapshotLocked(ctx, conn, f.Name)

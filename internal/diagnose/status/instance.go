@@ -12,8 +12,8 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/slot"
@@ -21,7 +21,7 @@ import (
 
 // AskInstance asks the running instance on this machine. It is nil when none
 // answers, or one that relays another slot.
-func AskInstance(ctx context.Context, listen, slot string) *admin.Status {
+func AskInstance(ctx context.Context, listen, slot string) *diagnose.Status {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {
 		return nil
@@ -43,7 +43,7 @@ func AskInstance(ctx context.Context, listen, slot string) *admin.Status {
 		return nil
 	}
 	defer func() { _ = response.Body.Close() }()
-	var s admin.Status
+	var s diagnose.Status
 	if response.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(&s) != nil ||
 		s.Slot.Name != slot {
 		return nil
@@ -51,12 +51,8 @@ func AskInstance(ctx context.Context, listen, slot string) *admin.Status {
 	return &s
 }
 
-// FetchLive is AskInstance as facts. It is also nil for an instance that relays a slot of that name on another server.
-func FetchLive(ctx context.Context, listen string, info *slot.Info) *diagnosis.Instance {
-	return askRelayOf(ctx, listen, info).Live()
-}
-
-func askRelayOf(ctx context.Context, listen string, info *slot.Info) *admin.Status {
+// FetchLive is like AskInstance, but also returns nil for an instance that relays a slot of that name on another server.
+func FetchLive(ctx context.Context, listen string, info *slot.Info) *diagnose.Status {
 	if s := AskInstance(ctx, listen, info.Name); s != nil && s.Relays(info) {
 		return s
 	}
@@ -66,11 +62,11 @@ func askRelayOf(ctx context.Context, listen string, info *slot.Info) *admin.Stat
 // GuardInput says how near the WAL limit is, for a command that has not asked the instance yet.
 func GuardInput(ctx context.Context, conn *pgx.Conn, cfg *config.Config, info *slot.Info) guard.Input {
 	stored, _ := checkpoint.Read(ctx, conn, cfg.Postgres.Slot) // it only gives the rate of growth
-	return source.GuardInput(cfg, info, stored, func() *admin.Status { return askRelayOf(ctx, cfg.Admin.Listen, info) })
+	return source.GuardInput(cfg, info, stored, func() *diagnose.Status { return FetchLive(ctx, cfg.Admin.Listen, info) })
 }
 
 // fromInstance fills in what the instance last knew, for when PostgreSQL does not answer.
-func (g *Gatherer) fromInstance(f *diagnosis.Facts, last *admin.Status) {
+func (g *Gatherer) fromInstance(f *diagnose.Facts, last *diagnose.Status) {
 	f.At, f.KafkaOnly.Events = last.At, last.KafkaOnly
 	if m := last.Maintenance; m != nil {
 		f.Maintenance = &checkpoint.Maintenance{Since: m.Since, Until: m.Until, Reason: m.Reason, By: m.By}

@@ -10,8 +10,8 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/config/connection"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/source/topology"
 )
 
@@ -22,11 +22,11 @@ const (
 )
 
 // probe asks Kafka for its metadata, if the configuration names brokers.
-func (g *Gatherer) probe(ctx context.Context) diagnosis.Probe {
+func (g *Gatherer) probe(ctx context.Context) diagnose.Probe {
 	if len(g.Config.Kafka.Brokers) == 0 || g.Config.Sink != config.SinkKafka {
-		return diagnosis.Probe{}
+		return diagnose.Probe{}
 	}
-	p := diagnosis.Probe{At: time.Now(), Brokers: g.Config.Kafka.Brokers}
+	p := diagnose.Probe{At: time.Now(), Brokers: g.Config.Kafka.Brokers}
 	kafka, err := connection.KafkaClient(g.Config, g.ReadFile, "status")
 	if p.Err = err; err != nil {
 		return p

@@ -10,14 +10,14 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/readers"
 	"github.com/walpost/walpost/slot"
 )
 
 // queryReaders adds the findings about other slots and cursors of the same tables.
-func queryReaders(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) error {
+func queryReaders(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts) error {
 	g, err := readers.Find(ctx, conn, f.Name, "", f.Tables)
 	own := &g.Own
 	peers := g.Peers()
@@ -47,7 +47,7 @@ func queryReaders(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) error
 }
 
 // queryConnectorSlot sets Facts.Takeover if the relay's slot is idle while Debezium reads the one in the connector's file.
-func (g *Gatherer) queryConnectorSlot(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) error {
+func (g *Gatherer) queryConnectorSlot(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts) error {
 	file := g.Config.Debezium.Config
 	if file == "" || g.Outbox.ConnectorSlot == f.Name || f.Slot == nil || f.Slot.Active {
 		return nil
@@ -60,7 +60,7 @@ func (g *Gatherer) queryConnectorSlot(ctx context.Context, conn *pgx.Conn, f *di
 }
 
 // peerCoversOlderRows reports whether the first relay will find that the older rows need no snapshot, as in a switch of source.
-func (g *Gatherer) peerCoversOlderRows(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) bool {
+func (g *Gatherer) peerCoversOlderRows(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts) bool {
 	group, err := readers.Find(ctx, conn, f.Name, g.Outbox.Template, f.Tables)
 	group.Own.Cluster = f.Kafka.Cluster
 	return err == nil && f.Kafka.Cluster != "" && slices.ContainsFunc(group.Peers(), group.CoversOlderRows)

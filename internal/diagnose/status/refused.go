@@ -6,13 +6,13 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
 // queryRefused adds a finding for each published table that the owner check refuses.
-func queryRefused(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) error {
+func queryRefused(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts) error {
 	refused, err := tables.Refusals(ctx, conn, f.Tables, false)
 	for _, name := range f.Tables {
 		if refused[name] != nil {

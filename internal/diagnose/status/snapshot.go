@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot"
@@ -15,7 +15,7 @@ import (
 
 // ReadSnapshot returns the state of the initial snapshot. conn leads to the slot's server, and hasGaps says that a gap
 // is open. If the slot is missing, a state other than the empty one means that the relay has yet to create it.
-func ReadSnapshot(ctx context.Context, conn *pgx.Conn, info *slot.Info, hasGaps bool) (diagnosis.SnapshotState, error) {
+func ReadSnapshot(ctx context.Context, conn *pgx.Conn, info *slot.Info, hasGaps bool) (diagnose.SnapshotState, error) {
 	owed, err := checkpoint.Owed(ctx, conn, info.Name)
 	if err == nil && !info.Exists {
 		var c *checkpoint.Checkpoint
@@ -28,17 +28,17 @@ func ReadSnapshot(ctx context.Context, conn *pgx.Conn, info *slot.Info, hasGaps 
 	}
 	if !info.Active && (owed || !hasGaps) { // a backfill takes the same lock
 		if holder, _ := pg.Holder(ctx, conn, pg.SnapshotLock+info.Name); holder != "" && slot.SnapshotLocked(ctx, conn, info.Name) == nil {
-			return diagnosis.SnapshotRunning, nil
+			return diagnose.SnapshotRunning, nil
 		}
 	}
 	if owed {
-		return diagnosis.SnapshotOwed, nil
+		return diagnose.SnapshotOwed, nil
 	}
 	return "", nil
 }
 
 // querySnapshot adds the state of the initial snapshot to the facts of a slot.
-func querySnapshot(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) (err error) {
+func querySnapshot(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts) (err error) {
 	if f.Snapshot, err = ReadSnapshot(ctx, conn, f.Slot, len(f.Gaps) > 0); f.Snapshot == "" {
 		return err
 	}
@@ -56,7 +56,7 @@ func querySnapshot(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) (err
 		return err
 	}
 	if p := stored.ParseSnapshotProgress(c.SnapshotProgress); p != nil {
-		f.SnapshotDone = &diagnosis.SnapshotProgress{Rows: p.Rows, Total: p.Total}
+		f.SnapshotDone = &diagnose.SnapshotProgress{Rows: p.Rows, Total: p.Total}
 	}
 	return nil
 }

@@ -1,19 +1,24 @@
 package status
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
+	"unicode/utf16"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
@@ -77,22 +82,30 @@ func (g *Gatherer) announceJob(name string, flags problem.Flags, open []pg.Lende
 // findingsToAnnounce returns the findings that a reader on another machine cannot detect, beginning with a stall.
 func findingsToAnnounce(s *health.Snapshot) []health.Finding {
 	publishing := s.SlotStreaming || s.InitialRows != nil
-	found := slices.DeleteFunc(diagnosis.InstanceOf(s).Findings(), func(f health.Finding) bool {
+	found := slices.DeleteFunc(diagnose.StateOf(s, nil).Faults(), func(f health.Finding) bool {
 		if f.Origin == health.RelayOnly || f.Code == health.RoutingDiffers {
 			return false
 		}
 		return !publishing && !f.Code.Recurs() || slices.Contains(unannounced, f.Code)
 	})
-	for _, f := range diagnosis.OfRelay(s) {
-		if publishing && diagnosis.IsRecalled(f.Code) {
+	for _, f := range diagnose.OfRelay(s) {
+		if publishing && diagnose.IsRecalled(f.Code) {
 			found = append(found, f)
 		}
 	}
 	return found
 }
 
-// stallQuery returns the statement that announces findings. It leaves out the fields that do not fit, texts before
-// codes. Percent-encoding keeps them from being SQL.
+// announcement is a finding in pg_stat_activity: its entry of /status.json, and what a reader cannot derive from that.
+type announcement struct {
+	diagnose.StatusFinding
+	Impact health.Impact `json:"impact"`
+	Since  time.Time     `json:"since,omitzero"`
+	Cause  string        `json:"cause,omitempty"`
+}
+
+// stallQuery returns the statement that announces findings, with their JSON in a comment. It leaves out the fields that
+// do not fit, texts before codes.
 func stallQuery(prefix string, found []health.Finding) string {
 	name := prefix + url.QueryEscape(found[0].Code.String())
 	for _, f := range found[1:] {
@@ -102,38 +115,51 @@ func stallQuery(prefix string, found []health.Finding) string {
 		}
 		name += more
 	}
-	sql := "set application_name = '" + name + "' -- "
-	add := func(key string, i int, value string) {
-		if more := fieldName(key, i) + "=" + url.QueryEscape(logging.Scrub(value)) + "&"; value != "" && len(sql)+len(more) <= longestQuery {
-			sql += more
+	statement := "set application_name = '" + name + "' -- "
+	var list []announcement
+	fits := func() bool { return len(statement)+len(asComment(list)) <= longestQuery }
+	for _, f := range found {
+		entry := diagnose.StatusFinding{Code: f.Code, Alert: f.Alert(), Subject: f.Subject}
+		if list = append(list, announcement{StatusFinding: entry, Impact: f.Impact}); !fits() {
+			list = list[:len(list)-1]
+			break
 		}
 	}
-	for i, f := range found {
-		add("code", i, f.Code.String())
-		add("impact", i, strconv.Itoa(int(f.Impact)))
-		add("subject", i, f.Subject)
-	}
-	for i, f := range found {
-		if !f.Since.IsZero() {
-			add("since", i, strconv.FormatInt(f.Since.Unix(), 10))
+	for i, f := range found[:len(list)] {
+		a := &list[i]
+		try := func(change func()) {
+			before := *a
+			if change(); !fits() {
+				*a = before
+			}
 		}
+		try(func() { a.Since = f.Since.UTC().Truncate(time.Second) })
 		if f.Cause != f.Code.Kind().Cause {
-			add("cause", i, f.Cause)
+			try(func() { a.Cause = f.Cause })
 		}
-		add("text", i, f.Text)
-		add("hint", i, f.Hint.String())
-		add("layout", i, string(f.Hint.Layout()))
+		try(func() { a.Detail = words.NilIfEmpty(f.Text) })
+		try(func() { a.Hint = words.NilIfEmpty(f.Hint.String()) })
+		try(func() { a.Hint, a.HintSteps = nil, f.Hint.Export() })
 	}
-	return sql
+	return statement + asComment(list)
 }
 
-// fieldName returns the name of a field of the finding at index i. The first finding's fields have no number.
-func fieldName(key string, i int) string {
-	if i == 0 {
-		return key
+// asComment returns the masked JSON of a list in printable ASCII, so that no text can end the comment, and every
+// database encoding accepts it. Fields that are null are left out.
+func asComment(list []announcement) string {
+	data, _ := json.Marshal(list) // strings and numbers cannot fail
+	var b strings.Builder
+	for _, unit := range utf16.Encode([]rune(nullFields.Replace(string(logging.MaskJSON(data))))) {
+		if unit > '~' {
+			fmt.Fprintf(&b, `\u%04x`, unit)
+		} else {
+			b.WriteByte(byte(unit))
+		}
 	}
-	return key + strconv.Itoa(i)
+	return b.String()
 }
+
+var nullFields = strings.NewReplacer(`,"detail":null`, "", `,"hint":null`, "")
 
 // stallSQL accepts only a session of the role with which that relay is connected.
 const stallSQL = `
@@ -145,7 +171,7 @@ select substr(s.application_name, length($1::text) + 1), coalesce(s.query, '') f
 
 // readStall gives what an instance announces, or nil. It looks twice, because an announcement outlives its
 // cause by a moment.
-func readStall(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts, instance string) []health.Finding {
+func readStall(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts, instance string) []health.Finding {
 	var codes, query string
 	read := func() bool {
 		return conn.QueryRow(ctx, stallSQL, stallPrefix+instance+"/", "walpost/"+f.Name+"/"+instance).Scan(&codes, &query) == nil
@@ -157,7 +183,7 @@ func readStall(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts, instance
 }
 
 // readOthers returns the announcements of the instances that are neither active nor local.
-func readOthers(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) (found []health.Finding) {
+func readOthers(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts) (found []health.Finding) {
 	for _, r := range f.Replicas() {
 		if r.Local || r.ID == f.ActiveInstance() {
 			continue
@@ -177,31 +203,29 @@ func readOthers(ctx context.Context, conn *pgx.Conn, f *diagnosis.Facts) (found 
 
 // parseStall decodes an announcement. Another role sees no query, and gets only the codes in the application_name.
 func parseStall(instance, codes, query string) (found []health.Finding) {
-	_, encoded, _ := strings.Cut(query, " -- ")
-	fields, _ := url.ParseQuery(encoded)
-	for i, code := range strings.Split(codes, ",") {
-		fields.Set(fieldName("code", i), code)
+	var list []announcement
+	if _, comment, _ := strings.Cut(query, " -- "); json.Unmarshal([]byte(comment), &list) != nil || len(list) == 0 {
+		list = nil
+		for name := range strings.SplitSeq(codes, ",") {
+			code := health.ParseCode(name)
+			list = append(list, announcement{StatusFinding: diagnose.StatusFinding{Code: code}, Impact: code.Kind().Impact})
+		}
 	}
-	for i := 0; fields.Has(fieldName("code", i)); i++ {
-		get := func(key string) string { return fields.Get(fieldName(key, i)) }
-		code := health.ParseCode(get("code"))
-		impact := code.Kind().Impact
-		if n, err := strconv.Atoi(get("impact")); err == nil {
-			impact = health.Impact(n)
+	for _, a := range list {
+		a.Detail = cmp.Or(a.Detail, new("instance "+instance+" reports "+a.Code.String()))
+		if a.Hint == nil && a.HintSteps == nil {
+			a.HintSteps = problem.Do("run %q beside instance %s, or read its log", walpost.Status, instance).Export()
 		}
-		var since time.Time
-		if n, err := strconv.ParseInt(get("since"), 10, 64); err == nil {
-			since = time.Unix(n, 0).UTC()
-		}
-		f := diagnosis.Stall(instance, code, get("cause"), get("text"), problem.Layout(get("layout")).Restore(get("hint")), impact, since)
-		f.Subject = get("subject")
-		found = append(found, *f)
+		f := a.Finding()
+		f.Cause, f.Since = cmp.Or(a.Cause, f.Cause), a.Since
+		f.SetImpact(a.Impact)
+		found = append(found, f)
 	}
 	return found
 }
 
 // RefusesRouting reports whether a relay of a free slot announces that topics.on_change keeps it from publishing.
 func RefusesRouting(ctx context.Context, conn *pgx.Conn, name string, relay slot.User) bool {
-	found := readStall(ctx, conn, &diagnosis.Facts{Name: name}, diagnosis.InstanceID(relay.Application))
+	found := readStall(ctx, conn, &diagnose.Facts{Name: name}, diagnose.InstanceID(relay.Application))
 	return slices.ContainsFunc(found, func(f health.Finding) bool { return f.Code == health.RoutingDiffers })
 }

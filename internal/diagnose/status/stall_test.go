@@ -1,27 +1,27 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
 func TestStallRoundTrip(t *testing.T) {
 	t.Parallel()
 	since := time.Unix(1_700_000_000, 0).UTC()
-	sent := []health.Finding{*diagnosis.Stall("abc", health.TopicMissing, "topic 'x' is missing", "one\n; drop table t -- &hint=no", problem.Do(`create "x"`), health.Delays, since)}
+	sent := []health.Finding{stall(health.TopicMissing, "topic 'x' is missing", "one\r\n; drop table tâ😀 -- \"hint\":null", problem.Do(`create "x"`), health.Delays, since)}
 	for _, code := range []health.Code{health.HeadersAbsent, health.CleanupFailed, health.OtherPartitioner, health.JobFailed} {
-		sent = append(sent, *diagnosis.Stall("abc", code, "", "text", problem.Do("hint"), health.Attention, time.Time{}))
+		sent = append(sent, stall(code, "", "text", problem.Do("hint"), health.Attention, time.Time{}))
 	}
 	sent[4].Subject = "survey"
 	sql := stallQuery(stallPrefix+"abc/", sent)
 	name := strings.Split(sql, "'")[1]
-	if strings.Count(sql, "'") != 2 || strings.ContainsAny(sql, "\n;") || len(name) > longestName {
+	if strings.ContainsFunc(sql, func(r rune) bool { return r < ' ' || r > '~' }) || len(name) > longestName {
 		t.Errorf("the texts became SQL, or the name is too long: %s", sql)
 	}
 	codes := strings.TrimPrefix(name, stallPrefix+"abc/")
@@ -38,4 +38,11 @@ func TestStallRoundTrip(t *testing.T) {
 	if len(got) != 3 || got[0].Severity != health.Fail || got[1].Code != health.HeadersAbsent || got[1].Severity != health.Warn {
 		t.Errorf("without the query: %+v", got)
 	}
+}
+
+func stall(code health.Code, cause, text string, hint *problem.Remedy, impact health.Impact, since time.Time) health.Finding {
+	f := health.NewFinding(code, text, hint)
+	f.Cause, f.Since = cmp.Or(cause, f.Cause), since
+	f.SetImpact(impact)
+	return f
 }

@@ -6,8 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 )
@@ -31,8 +30,8 @@ var surveyLock sync.Mutex
 // SurveyJob returns the job that runs the checks of "walpost status" in the active relay, hourly and on request, so that
 // their findings reach the metrics.
 func (g *Gatherer) SurveyJob(snapshot func() health.Snapshot, request job.Signal) job.Job {
-	current := func() admin.Status {
-		return admin.StatusFrom(snapshot(), nil)
+	current := func() diagnose.Status {
+		return diagnose.StatusFrom(snapshot(), nil)
 	}
 	return scheduleSurvey(request, func(ctx context.Context) ([]health.Finding, error) { return g.survey(ctx, current) })
 }
@@ -57,14 +56,14 @@ func scheduleSurvey(request job.Signal, survey func(context.Context) ([]health.F
 }
 
 // survey runs the checks of "walpost status" for a running relay, and returns the findings that its state does not show.
-func (g Gatherer) survey(ctx context.Context, current func() admin.Status) ([]health.Finding, error) {
+func (g Gatherer) survey(ctx context.Context, current func() diagnose.Status) ([]health.Finding, error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	before := current()
 	last := before
 	g.Config = g.Config.ForShare(before.Slot.Name)
 	g.surveying = true
-	g.Instance = func(context.Context) *admin.Status {
+	g.Instance = func(context.Context) *diagnose.Status {
 		last = current()
 		return &last
 	}
@@ -75,5 +74,5 @@ func (g Gatherer) survey(ctx context.Context, current func() admin.Status) ([]he
 	if f.Unreachable != nil {
 		return nil, f.Unreachable
 	}
-	return diagnosis.Survey(f, append(before.Codes(health.Surveyed), last.Codes(health.Surveyed)...)), nil
+	return diagnose.Survey(f, append(before.Codes(health.Surveyed), last.Codes(health.Surveyed)...)), nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
@@ -27,14 +27,17 @@ func waitPrefix(slot string) string {
 }
 
 // WaitJob returns the job that announces the waits between two instances, in the way of StallJob.
-func (g *Gatherer) WaitJob(wait func() (diagnosis.WaitKind, health.Snapshot), flags problem.Flags) job.Job {
+func (g *Gatherer) WaitJob(wait func() (diagnose.WaitKind, health.Snapshot), flags problem.Flags) job.Job {
 	return g.announceJob("announce waits", flags, nil, func() (string, []health.Finding) {
 		kind, s := wait()
 		if kind == "" || s.Reason == health.TooManyConnections {
 			return "", nil
 		}
 		prefix := waitPrefix(g.Config.Postgres.Slot) + url.QueryEscape(s.Instance) + "/" + string(kind) + "/"
-		return prefix, []health.Finding{*diagnosis.Stall(s.Instance, s.Reason, "", s.Detail, s.Hint, health.Stops, s.Since)}
+		f := health.NewFinding(s.Reason, s.Detail, s.Hint)
+		f.Since = s.Since
+		f.SetImpact(health.Stops)
+		return prefix, []health.Finding{f}
 	})
 }
 
@@ -45,8 +48,8 @@ select substr(application_name, length($2::text) + 1), coalesce(query, '') from 
  order by 1`
 
 // readWaiters returns the waiting processes. It reads twice, because an announcement outlives its wait by a moment.
-func readWaiters(ctx context.Context, conn *pgx.Conn, slot string) []diagnosis.Waiter {
-	read := func() []diagnosis.Waiter {
+func readWaiters(ctx context.Context, conn *pgx.Conn, slot string) []diagnose.Waiter {
+	read := func() []diagnose.Waiter {
 		rows, _ := conn.Query(ctx, waitersSQL, slot, waitPrefix(slot))
 		waiters, _ := pgx.CollectRows(rows, scanWaiter) // a server may refuse to list sessions
 		return waiters
@@ -57,12 +60,12 @@ func readWaiters(ctx context.Context, conn *pgx.Conn, slot string) []diagnosis.W
 	return read()
 }
 
-func scanWaiter(row pgx.CollectableRow) (diagnosis.Waiter, error) {
+func scanWaiter(row pgx.CollectableRow) (diagnose.Waiter, error) {
 	var name, query string
 	if err := row.Scan(&name, &query); err != nil {
-		return diagnosis.Waiter{}, err
+		return diagnose.Waiter{}, err
 	}
 	id, rest, _ := strings.Cut(name, "/")
 	kind, code, _ := strings.Cut(rest, "/")
-	return diagnosis.Waiter{ID: id, Kind: diagnosis.WaitKind(kind), Fault: parseStall(id, code, query)[0]}, nil
+	return diagnose.Waiter{ID: id, Kind: diagnose.WaitKind(kind), Fault: parseStall(id, code, query)[0]}, nil
 }

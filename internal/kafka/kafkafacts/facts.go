@@ -1,5 +1,5 @@
 // Package kafkafacts holds what a read-only inspection of a Kafka cluster finds. Package client fills these types
-// and package diagnosis judges them.
+// and package diagnose judges them.
 package kafkafacts
 
 import "crypto/x509"

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/singleflight"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/relay/health"
 )
@@ -26,6 +27,9 @@ const (
 	grace    = time.Second // of answers under way at the end
 )
 
+// Status is the body of /status.json.
+type Status = diagnose.Status
+
 // Options of a Server; Listen, Snapshot, Live and Metrics are required.
 type Options struct {
 	Listen     string // host:port; an empty host is every address
@@ -34,7 +38,7 @@ type Options struct {
 	Metrics    *metrics.Metrics
 	Log        *zap.Logger
 	RelayFlags problem.Flags // completes the commands in a hint; nil: they stay
-	WALGuard   func() *WALGuard
+	WALGuard   func() *diagnose.WALGuard
 	// Shares are the relays of an instance that has several, by name. /status.json?slot=NAME tells of one. The caller
 	// gives each to its Metrics.
 	Shares map[string]func() health.Snapshot

@@ -17,7 +17,6 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/singleflight"
 	"github.com/walpost/walpost/internal/base/walpost"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -61,7 +60,7 @@ func TestHintsAreComplete(t *testing.T) {
 		}
 	}
 	for _, code := range []health.Code{health.HeadersAbsent, health.CleanupFailed, health.ClockWrong} {
-		snapshot.Findings = append(snapshot.Findings, diagnosis.Received(code, health.RelayOnly, "detail", snapshot.Hint))
+		snapshot.Findings = append(snapshot.Findings, reported(code, health.RelayOnly, "detail", snapshot.Hint))
 	}
 	s := setup(t, snapshot, nil)
 	s.opt.RelayFlags = func(c walpost.Command) walpost.Command { return c.For("--slot flagged") }

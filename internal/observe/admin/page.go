@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/internal/base/singleflight"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -46,7 +47,7 @@ func (s *Server) record(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		if snapshot, ok := s.snapshot.Get(ctx); ok {
-			s.opt.Page.Record(s.withShares(ctx, StatusFrom(snapshot, nil)))
+			s.opt.Page.Record(s.withShares(ctx, diagnose.StatusFrom(snapshot, nil)))
 		}
 		select {
 		case <-ctx.Done():

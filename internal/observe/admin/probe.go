@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/words"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -65,33 +66,33 @@ type readiness struct {
 	// Others are the codes of the findings besides Reason. A relay that is ready can have some.
 	Others []health.Code `json:"other_findings,omitempty"`
 	// Maintenance explains a delay, and makes nothing ready.
-	Maintenance *Maintenance `json:"maintenance,omitempty"`
+	Maintenance *diagnose.Maintenance `json:"maintenance,omitempty"`
 }
 
 func (s *Server) ready(r *http.Request) (int, any) {
 	snapshot, ok := s.snapshot.Get(r.Context())
 	if !ok {
-		return http.StatusServiceUnavailable, readiness{Reason: text(locked)}
+		return http.StatusServiceUnavailable, readiness{Reason: diagnose.ClippedText(locked)}
 	}
 	body := readiness{
 		Ready: snapshot.Ready, State: string(snapshot.State), Slot: snapshot.SlotName,
-		Reason: text(snapshot.Reason.String()), Since: Instant(snapshot.Since),
+		Reason: diagnose.ClippedText(snapshot.Reason.String()), Since: diagnose.Instant(snapshot.Since),
 	}
 	if r.URL.Query().Get("standby") == "ok" {
 		body.Ready = snapshot.StandbyReady
 		if f := snapshot.StandbyFault; f != nil {
-			body.Reason, snapshot.Detail, snapshot.Hint = text(f.Code.String()), f.Text, f.Hint
+			body.Reason, snapshot.Detail, snapshot.Hint = diagnose.ClippedText(f.Code.String()), f.Text, f.Hint
 		}
 	}
 	if snapshot.State == health.WaitingForSlot && snapshot.Slot != nil {
 		body.HolderPID = snapshot.Slot.ActivePID
 	}
 	if !body.Ready && body.Reason == nil {
-		body.Reason = text(string(snapshot.State))
+		body.Reason = diagnose.ClippedText(string(snapshot.State))
 	}
-	body.Others = slices.DeleteFunc(new(StatusFrom(snapshot, nil)).Codes(), func(c health.Code) bool { return c.String() == words.OrEmpty(body.Reason) })
+	body.Others = slices.DeleteFunc(new(diagnose.StatusFrom(snapshot, nil)).Codes(), func(c health.Code) bool { return c.String() == words.OrEmpty(body.Reason) })
 	if s.isLocal(r) {
-		body.Detail, body.Hint, body.Maintenance = text(snapshot.Detail), text(snapshot.Hint.With(s.opt.RelayFlags).String()), MaintenanceFrom(snapshot.Maintenance)
+		body.Detail, body.Hint, body.Maintenance = diagnose.ClippedText(snapshot.Detail), diagnose.ClippedText(snapshot.Hint.With(s.opt.RelayFlags).String()), diagnose.MaintenanceFrom(snapshot.Maintenance)
 	}
 	if !body.Ready {
 		return http.StatusServiceUnavailable, body
@@ -116,7 +117,7 @@ func (s *Server) status(r *http.Request) (int, any) {
 }
 
 func (s *Server) statusFrom(snapshot health.Snapshot) Status {
-	status := StatusFrom(snapshot, s.opt.RelayFlags)
+	status := diagnose.StatusFrom(snapshot, s.opt.RelayFlags)
 	if s.opt.WALGuard != nil {
 		status.WALGuard = s.opt.WALGuard()
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -99,7 +100,7 @@ func TestStatusIsBounded(t *testing.T) {
 	_, body := ask(setup(t, s, nil), "/status.json", here)
 	var got Status
 	must.OK(t, json.Unmarshal([]byte(body), &got))
-	if id := got.Poison.EventID; len(id) > maxText+len("…") || !strings.HasSuffix(id, "é…") {
+	if id := got.Poison.EventID; len(id) > 2048+len("…") || !strings.HasSuffix(id, "é…") {
 		t.Errorf("the event id has %d bytes and ends in %q", len(id), id[len(id)-8:])
 	}
 	if len(body) > 100_000 {
@@ -111,7 +112,7 @@ func TestHintOfAWrappedError(t *testing.T) {
 	t.Parallel()
 	s := full()
 	s.Sink.Holds[0].Err = fmt.Errorf("send: %w", s.Sink.Holds[0].Err)
-	if h := StatusFrom(s, nil).Holds[0].Hint; h == nil || *h != "make it smaller" {
+	if h := diagnose.StatusFrom(s, nil).Holds[0].Hint; h == nil || *h != "make it smaller" {
 		t.Errorf("got %v", h)
 	}
 }
@@ -120,7 +121,7 @@ func TestPreparedTransactionHasNoPID(t *testing.T) {
 	t.Parallel()
 	s := full()
 	s.Slot.RestartPinner = &slot.Pinner{Prepared: "gid", Age: time.Hour}
-	p := StatusFrom(s, nil).Slot.RestartPinner
+	p := diagnose.StatusFrom(s, nil).Slot.RestartPinner
 	if p == nil || p.PID != nil || p.Prepared == nil || *p.Prepared != "gid" || p.AgeSeconds != 3600 {
 		t.Errorf("got %+v", p)
 	}

@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/kafka/client"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
@@ -45,7 +45,7 @@ func (l *samples) addRelay(s *health.Snapshot, hideTopics bool) {
 	}
 	l.add("ready", truth(s.Ready))
 	seen := make(map[[2]string]bool)
-	for _, f := range diagnosis.OfRelay(s) {
+	for _, f := range diagnose.OfRelay(s) {
 		if labels := [2]string{f.Code.String(), string(f.Alert())}; !seen[labels] {
 			seen[labels] = true
 			l.add("finding", 1, labels[:]...)

@@ -1,5 +1,5 @@
 // Package health defines the codes of findings, the relay's Snapshot, and the judge that decides its readiness.
-// Its functions are pure. Package diagnosis has the rules of "walpost status" and "walpost check".
+// Its functions are pure. Package diagnose has the rules of "walpost status" and "walpost check".
 package health
 
 import (
@@ -68,7 +68,7 @@ type Finding struct {
 	Planned bool `json:"-"`
 	// Origin is set in a relay's list of findings.
 	Origin Origin `json:"-"`
-	// Subject tells findings with one code apart: a gap, a job, an instance. It may be empty.
+	// Subject tells findings with one code apart: a gap, a job, an instance, a topic. It may be empty.
 	Subject string `json:"-"`
 }
 

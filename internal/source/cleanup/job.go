@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tables"
@@ -170,7 +170,7 @@ func (j *Job) sweep(ctx context.Context, db *job.Conn, hurry bool) (slow bool, e
 	}
 	s.Hurry, s.Ahead, s.Schedule = hurry, 0, &j.schedule
 	s.Ask = func() retention.Live {
-		return LiveOf(new(admin.StatusFrom(j.Snapshot(), nil)))
+		return LiveOf(new(diagnose.StatusFrom(j.Snapshot(), nil)))
 	}
 	results, err := s.Sweep(ctx, tables)
 	left := metrics.Cleanup{At: time.Now(), Kept: make(map[string]int64)}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
 	"github.com/walpost/walpost/internal/record/route"
@@ -81,7 +81,7 @@ func Sweeper(cfg *config.Config, conn *pgx.Conn) *retention.Sweeper {
 }
 
 // LiveOf extracts what a sweep needs from a relay's status, which is nil if no relay has answered.
-func LiveOf(s *admin.Status) (live retention.Live) {
+func LiveOf(s *diagnose.Status) (live retention.Live) {
 	if s == nil {
 		return live
 	}

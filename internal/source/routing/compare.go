@@ -9,7 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 	"github.com/walpost/walpost/slot/catalog"
@@ -59,7 +59,7 @@ func (w *Watcher) compareRouting(ctx context.Context) ([]health.Finding, error) 
 	}
 	w.gate.passed.Store(false)
 	return []health.Finding{health.FindingOf(health.RoutingDiffers, &problem.Error{
-		Text: "a takeover by standby instance " + diagnosis.InstanceID(w.Application) + " would change " + words.FirstNames(found.changes),
+		Text: "a takeover by standby instance " + diagnose.InstanceID(w.Application) + " would change " + words.FirstNames(found.changes),
 		Fix:  problem.Do("correct that instance's configuration").OrElse(announceHint),
 	})}, nil
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
@@ -75,7 +75,7 @@ func (w *Watcher) logRouting(ctx context.Context, recorded, current routing, cha
 	if len(current) == 0 {
 		return nil
 	}
-	if err := w.Store.LogRouting(ctx, diagnosis.InstanceID(w.Application), current, changes); err != nil {
+	if err := w.Store.LogRouting(ctx, diagnose.InstanceID(w.Application), current, changes); err != nil {
 		return err
 	}
 	if len(changes) > 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -125,7 +125,7 @@ func (w *Watcher) updateGate(ctx context.Context, record bool) error {
 func (w *Watcher) refusalOf(changes []string) error {
 	err := &pg.Error{
 		Err:  relay.ErrRoutingRefused,
-		Text: "instance " + diagnosis.InstanceID(w.Application) + " refuses to publish (topics.on_change), because it would change " + words.FirstNames(changes),
+		Text: "instance " + diagnose.InstanceID(w.Application) + " refuses to publish (topics.on_change), because it would change " + words.FirstNames(changes),
 		Fix:  problem.Do("correct that instance's configuration").OrElse(announceHint),
 	}
 	if w.InCommand {

@@ -17,7 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/diagnosis"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -225,14 +225,14 @@ func (w *Worker) troubles(now time.Time) map[string]checkpoint.Trouble {
 	all := make(map[string]checkpoint.Trouble)
 	for _, s := range w.shares {
 		is := w.snapshotOf(s)
-		switch found := diagnosis.InstanceOf(&is).Findings(); {
+		switch found := diagnose.StateOf(&is, nil).Faults(); {
 		case is.Ready && len(found) > 0:
 			s.fine = now
-			all[s.name] = checkpoint.Trouble{Reason: found[0].Code.String(), Detail: found[0].Text, Hint: found[0].Hint.String(), HintLayout: found[0].Hint.Layout()}
+			all[s.name] = checkpoint.Trouble{Reason: found[0].Code.String(), Detail: found[0].Text, Hint: found[0].Hint.String(), HintSteps: found[0].Hint.Export()}
 		case s.fine.IsZero(), s.relay.Load() == nil, is.Ready, is.State == health.WaitingForSlot, is.Reason == health.Code{}, is.Reason == health.Gap:
 			s.fine = now
 		case now.Sub(s.fine) >= troubleAfter:
-			all[s.name] = checkpoint.Trouble{Reason: is.Reason.String(), Detail: cmp.Or(is.Detail, is.Reason.String()), Hint: is.Hint.String(), HintLayout: is.Hint.Layout()}
+			all[s.name] = checkpoint.Trouble{Reason: is.Reason.String(), Detail: cmp.Or(is.Detail, is.Reason.String()), Hint: is.Hint.String(), HintSteps: is.Hint.Export()}
 		}
 	}
 	return all

@@ -10,7 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/config"
-	"github.com/walpost/walpost/internal/observe/admin"
+	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/metrics"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/health"
@@ -27,7 +27,7 @@ type Guard struct {
 	OutOfRoom func() // called at each turn in the last stage; may be nil
 
 	stage  atomic.Int32 // a guard.Stage
-	status atomic.Pointer[admin.WALGuard]
+	status atomic.Pointer[diagnose.WALGuard]
 }
 
 // Job returns the job that judges the monitor's latest observation at every postgres.poll_interval. It sends no statement.
@@ -42,7 +42,7 @@ func (g *Guard) Job(latest func() slot.Observation) job.Job {
 		}
 		seen = o.At
 		v := watch.Look(o.At, o.Info)
-		g.status.Store(&admin.WALGuard{Stage: v.Stage.String(), Budget: watch.Budget, Growth: v.Rate})
+		g.status.Store(&diagnose.WALGuard{Stage: v.Stage.String(), Budget: watch.Budget, Growth: v.Rate})
 		g.Metrics.Guarded(metrics.Guard{Stage: int(v.Stage), Left: v.Left, Budget: watch.Budget})
 		before := guard.Stage(g.stage.Swap(int32(v.Stage)))
 		if v.Stage != before {
@@ -69,7 +69,7 @@ func (g *Guard) Job(latest func() slot.Observation) job.Job {
 }
 
 // Status returns the result of the last turn, or nil before the first.
-func (g *Guard) Status() *admin.WALGuard { return g.status.Load() }
+func (g *Guard) Status() *diagnose.WALGuard { return g.status.Load() }
 
 // WALIsScarce reports whether there is so little room for WAL that walpost should write none without need.
 func (g *Guard) WALIsScarce() bool { return guard.Stage(g.stage.Load()) >= guard.Urgent }
