@@ -179,12 +179,12 @@ func TestPartitionerHintAfterAWrite(t *testing.T) {
 				return strings.Contains(said, "set kafka.partitioner to "+partitioner)
 			}
 			o.insertMany("shared", 0, keys, keys)
-			if quarantineAfter == "2s" {
-				o.awaitConfirmed()
-			}
 			testkit.Await(t, "the advice of the topic's partitioner", func() bool { return advises("fnv1a") })
 			o.insertMany("own", keys, keys, keys)
 			o.awaitCount("own", keys)
+			if quarantineAfter == "2s" {
+				o.awaitQuarantined("topic", keys)
+			}
 			testkit.Await(t, "the advice of the default alone", func() bool { return advises("murmur2") && !advises("fnv1a") })
 			r.kill()
 		})

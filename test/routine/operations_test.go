@@ -22,6 +22,14 @@ var operations = []operation{
 	{name: "add_column", do: sql(`alter table outbox_events add column note text default 'none'`)},
 	{name: "add_column_with_rewrite", do: sql(`alter table outbox_events add column sample float8 default random()`)},
 	{
+		// The application does not know the column, so a trigger fills it.
+		name: "add_required_column",
+		do: sql(`create function fill() returns trigger language plpgsql as 'begin new.correlation_id = gen_random_uuid(); return new; end'`,
+			`alter table outbox_events add column correlation_id uuid not null default gen_random_uuid();
+			create trigger fill before insert on outbox_events for each row execute function fill()`,
+			`alter table outbox_events alter column correlation_id drop default`),
+	},
+	{
 		name:   "rename_column",
 		before: sql(`alter table outbox_events add column origin text`),
 		do:     sql(`alter table outbox_events rename column origin to source`),
@@ -105,6 +113,15 @@ var operations = []operation{
 		before:  steps(loadPartman, sql(`select emit({{day -3}})`)),
 		do:      sql(`select partman.partition_data_time('public.outbox_events', p_order => 'DESC')`),
 		repeats: `created_at = {{day -3}}`,
+	},
+
+	{
+		// The records would carry this column as a header; walpost's own table has an ordinary one.
+		// The operation comes after those that copy whole rows, which it would break.
+		name: "add_generated_column",
+		do: sql(`alter table outbox_events add column if not exists tenant_id text
+			generated always as (extract(year from created_at at time zone 'UTC')::integer::text) stored`,
+			`create index on outbox_events (tenant_id)`),
 	},
 
 	{name: "table_owner", do: sql(`create role migrator`, `alter table outbox_events owner to migrator`, `alter table {{heap}} owner to migrator`)},
