@@ -56,8 +56,8 @@ type Checkpoint struct {
 	// Ahead is how many bytes beyond LSN the slot may be confirmed before the next save. It is zero after a clean
 	// shutdown, and nil if it is not known.
 	Ahead *int64
-	// Recent are the transactions whose events were published last, each as "xid schema.table". Load does not set it.
-	Recent []string
+	// LastTransactions has the id of the transaction that was published last from each table. Load does not set it.
+	LastTransactions map[string]string
 	// Unpublished is the age of the oldest event that may be unpublished. If it is nil, Save keeps the stored time.
 	Unpublished *time.Duration
 	// OnlyKafkaChanged limits a fresh Save to the offsets: the stored position and transaction ids still hold.
@@ -257,10 +257,9 @@ const AnyEpoch int64 = -1
 // checkpoint has another epoch, it changes nothing and returns ErrTakenOver.
 func (s *Store) ClaimAfter(ctx context.Context, epoch int64, of Checkpoint, owner string) (*Checkpoint, error) {
 	type result struct {
-		Epoch    int64
-		Unused   bool
-		Server   string
-		HasExact bool
+		Epoch  int64
+		Unused bool
+		Server string
 	}
 	return fetch(ctx, s, "claim checkpoint", func(ctx context.Context, conn *pgx.Conn) (*Checkpoint, error) {
 		if err := failpoint.Fail("checkpoint.before-claim"); err != nil {
@@ -289,7 +288,6 @@ func (s *Store) ClaimAfter(ctx context.Context, epoch int64, of Checkpoint, owne
 			return nil, err
 		}
 		s.epoch, s.owner, s.claimedOn = claimed.Epoch, owner, claimed.Server
-		s.hasExact = claimed.HasExact
 		if err := failpoint.Fail("checkpoint.after-claim"); err != nil {
 			return nil, err
 		}
@@ -348,7 +346,7 @@ func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
 		}
 		values := args{
 			"system_id": c.SystemID, "timeline": c.Timeline, "lsn": lsn.String(), "kafka_cluster": c.KafkaCluster, "fresh": fresh,
-			"publication": c.Publication, "tables": c.Tables, "ahead": c.Ahead, "recent": c.Recent, "unpublished": unpublished,
+			"publication": c.Publication, "tables": c.Tables, "ahead": c.Ahead, "last_transactions": jsonObject(c.LastTransactions), "unpublished": unpublished,
 			"fresh_position":     fresh && !c.OnlyKafkaChanged,
 			"producers":          c.producerEntries(),
 			"topics":             column(offsets, func(o *partitionOffset) string { return o.Topic }),
@@ -356,11 +354,9 @@ func (s *Store) Save(ctx context.Context, c Checkpoint, fresh bool) error {
 			"offsets":            column(offsets, func(o *partitionOffset) int64 { return o.Offset }),
 			"foreign_topics":     column(c.Foreign, func(p *Partition) string { return p.Topic }),
 			"foreign_partitions": column(c.Foreign, func(p *Partition) int32 { return p.Number }),
-		}
-		if s.hasExact {
-			values["exact"] = c.Exact && lsn == c.LSN && !s.released
-			values["write_offsets"] = column(offsets, func(o *partitionOffset) int64 { return c.writeIn(o.Partition).Offset })
-			values["write_producers"] = column(offsets, func(o *partitionOffset) int64 { return c.writeIn(o.Partition).ProducerID })
+			"exact":              c.Exact && lsn == c.LSN && !s.released,
+			"write_offsets":      column(offsets, func(o *partitionOffset) int64 { return c.writeIn(o.Partition).Offset }),
+			"write_producers":    column(offsets, func(o *partitionOffset) int64 { return c.writeIn(o.Partition).ProducerID }),
 		}
 		result, err := one[struct{ Saved, ShiftDue bool }](ctx, conn, s.bind("save", values))
 		if err != nil {

@@ -55,8 +55,8 @@ type Deletions struct {
 	Busy []string
 	// Running identifies the open transactions.
 	Running []string
-	// Newest are rows, each a stored.LastRow as JSON, that are published once everything up to At is. The caller sets them.
-	Newest []string
+	// Newest has a row of each table. They are published once everything up to At is. The caller sets them.
+	Newest map[string]stored.LastRow
 }
 
 // Ended reports whether all transactions of an earlier Running have ended.
@@ -92,11 +92,10 @@ func (g *Gap) DeletedSince(d Deletions) (rows int64, known bool) {
 // hasLostCountedTable reports whether g.Deleted may include the deletions of a table that d lacks. Subtracting them would
 // hide as many deletions from other tables. A count that does not list its tables may include any dropped one.
 func (g *Gap) hasLostCountedTable(d Deletions) bool {
-	oids, listed := stored.FindCountedTables(g.Recent, *g.Deleted)
-	if !listed {
+	if g.CountedTables == nil {
 		return (*g.Deleted != 0 || d.Cleaned != 0) && (d.TableDropped || len(g.Dropped) > 0)
 	}
-	return slices.ContainsFunc(oids, func(oid uint32) bool {
+	return slices.ContainsFunc(g.CountedTables, func(oid uint32) bool {
 		_, counted := d.ByTable[oid]
 		return !counted
 	})
@@ -146,12 +145,12 @@ func countDeletions(ctx context.Context, conn *pgx.Conn, slot string, tables []u
 
 // KeepDeleted stores a result of Deleted in the checkpoint. Call it once everything up to d.At is published.
 func (s *Store) KeepDeleted(ctx context.Context, d Deletions) error {
-	counted := []string{}
+	var counted []uint32
 	if d.ByTable != nil && (d.Rows != 0 || d.Cleaned != 0) {
-		counted = append(counted, stored.CountedTables{OIDs: slices.Sorted(maps.Keys(d.ByTable)), Rows: d.Rows}.String())
+		counted = notNull(slices.Sorted(maps.Keys(d.ByTable)))
 	}
 	return s.do(ctx, "save the count of deleted rows", func(ctx context.Context, conn *pgx.Conn) error {
-		return s.bind("saveDeletions", args{"rows": d.Rows, "counted": counted, "period": d.In, "parts": d.Parts, "newest": notNull(d.Newest)}).exec(ctx, conn)
+		return s.bind("saveDeletions", args{"rows": d.Rows, "counted": counted, "period": d.In, "parts": d.Parts, "newest": jsonObject(d.Newest)}).exec(ctx, conn)
 	})
 }
 

@@ -19,9 +19,11 @@ type Gap struct {
 	From pglogrepl.LSN
 	// To is where the stream resumes, or zero while it does not.
 	To pglogrepl.LSN
-	// Reason is one of the constants below, and Detail a sentence.
+	// Reason is one of the constants below, and Detail a sentence for people.
 	Reason string
 	Detail string
+	// KafkaBefore and KafkaAfter are the ids of the two clusters of an another_kafka gap.
+	KafkaBefore, KafkaAfter string
 	// Tables are the names of the affected tables. NoteGap takes entries of the form "oid schema.name" here, and adds
 	// the checkpoint's.
 	Tables []string
@@ -31,8 +33,7 @@ type Gap struct {
 	Dropped []string
 	// Only limits the gap to the tables that NoteGap is given.
 	Only bool
-	// OfPartition limits such a gap to one partition. Tables has the outbox table and then the partition, so a release
-	// that does not know this flag takes the gap for one of the whole table.
+	// OfPartition limits such a gap to one partition. Tables has the outbox table and then the partition.
 	OfPartition bool
 	// Manual keeps the relay from backfilling the gap without an operator, because its rows may be history.
 	Manual bool
@@ -47,8 +48,9 @@ type Gap struct {
 	Younger []string
 	// Others are tables that may have had an outbox's name, and that walpost does not read.
 	Others []string
-	// Recent are the transactions and rows that were published last before the gap.
-	Recent []string
+	// LastTransactions and LastRows were published last before the gap, by table.
+	LastTransactions map[string]string
+	LastRows         map[string]stored.LastRow
 	// Copied reports that the tables have come from a dump since the gap began.
 	Copied bool
 	// Wanted are the rows that an operator has chosen. See RequestRefill.
@@ -59,6 +61,8 @@ type Gap struct {
 	// nil if there was no count. See DeletedSince.
 	Deleted   *int64
 	CountedIn string
+	// CountedTables are the tables whose deletions Deleted includes, or nil if they are not known.
+	CountedTables []uint32
 	// Deletes reports that something other than walpost deleted rows before or during the gap, or that a reset of the
 	// statistics before it may have hidden that.
 	Deletes bool
@@ -83,10 +87,9 @@ type Gap struct {
 	// Lengthened makes NoteGap move the end of an open gap, and never insert one.
 	Lengthened bool
 
-	// Requested reports that a backfill is pending. The relay runs it before it streams. Problem is why the last one
-	// left the gap open.
+	// Requested reports that a backfill is pending. The relay runs it before it streams. Backfill is how the last one ended.
 	Requested bool
-	Problem   string
+	Backfill  Backfill
 	// Read is how many rows the backfill has read so far.
 	Read int64
 	// Offsets precede all records of the transactions from PublishedBefore on. NoteGap defaults to the checkpoint's.
@@ -134,7 +137,8 @@ func OfMessages(gaps []Gap) []Gap {
 
 // Anew returns what NoteGap needs to record g in a database that has lost it.
 func (g Gap) Anew() Gap {
-	anew := Gap{From: g.From, To: g.To, Reason: g.Reason, Detail: g.Detail, PublishedBefore: g.PublishedBefore, NotedAt: g.NotedAt, Polled: g.Polled, Marks: g.Marks}
+	anew := Gap{From: g.From, To: g.To, Reason: g.Reason, Detail: g.Detail, KafkaBefore: g.KafkaBefore, KafkaAfter: g.KafkaAfter,
+		PublishedBefore: g.PublishedBefore, NotedAt: g.NotedAt, Polled: g.Polled, Marks: g.Marks}
 	for _, name := range g.Replaced {
 		anew.Tables = append(anew.Tables, stored.Table{Name: name, Replaced: true}.String())
 	}
@@ -162,7 +166,7 @@ func (g Gap) Same(other Gap) bool {
 	case g.Lengthened || other.Lengthened:
 		return true
 	case g.limitedToTables() && other.limitedToTables():
-		return slices.Equal(g.tableNames(), other.tableNames()) && (g.ID != 0 || other.ID != 0 || slices.Equal(g.Tables, other.Tables)) // unstored ones have OIDs
+		return slices.Equal(g.TableNames(), other.TableNames()) && (g.ID != 0 || other.ID != 0 || slices.Equal(g.Tables, other.Tables)) // unstored ones have OIDs
 	}
 	return g.Only == other.Only
 }
@@ -173,7 +177,7 @@ func (g Gap) Unpublished(at pglogrepl.LSN, tables []string) bool {
 	if g.Reason != PublicationChanged || g.OfPartition || at < g.From || at >= g.To {
 		return false
 	}
-	names := g.tableNames()
+	names := g.TableNames()
 	return !g.limitedToTables() || !slices.ContainsFunc(tables, func(table string) bool { return !slices.Contains(names, table) })
 }
 
@@ -199,8 +203,8 @@ func PartitionsOf(gaps []Gap) (oids []uint32) {
 
 func (g Gap) limitedToTables() bool { return g.Only || g.OfAnyAge() }
 
-// tableNames returns Tables without the OIDs that they have until the gap is stored.
-func (g Gap) tableNames() (names []string) {
+// TableNames returns Tables without the OIDs that they have until the gap is stored.
+func (g Gap) TableNames() (names []string) {
 	for _, entry := range g.Tables {
 		names = append(names, stored.TableName(entry))
 	}
@@ -224,7 +228,7 @@ func (g Gap) OutOfReach() bool { return g.Unconfigured() || stored.KindOf(g.Reas
 // The events of old_primary are on another server.
 func (g *Gap) Refillable() bool {
 	rowsKnown := g.To > 0 && g.PublishedBefore != ""
-	return stored.KindOf(g.Reason).Automatic && rowsKnown && !g.Manual && !g.Requested && g.Problem == ""
+	return stored.KindOf(g.Reason).Automatic && rowsKnown && !g.Manual && !g.Requested && !g.Backfill.Ended()
 }
 
 // OfAnyAge reports whether rows of any age in the gap's own tables may be unpublished, as in a newly configured table.
@@ -235,11 +239,11 @@ func (g Gap) OfAnyAge() bool {
 // HoldsTopics reports whether new events of the gap's topics wait in quarantine, if kafka.on_lost_records asks for that:
 // Kafka has lost records, and no backfill has published for the gap. One that ended in a doubt counts as published.
 func (g Gap) HoldsTopics() bool {
-	return stored.KindOf(g.Reason).WasPublished && !stored.ParseGapProblem(g.Problem).Backfilled
+	return stored.KindOf(g.Reason).WasPublished && !g.Backfill.Published
 }
 
 // NeedsReplay reports whether another backfill would publish nothing, because the rows are routed to other topics.
-func (g Gap) NeedsReplay() bool { return stored.ParseGapProblem(g.Problem).NeedsReplay }
+func (g Gap) NeedsReplay() bool { return g.Backfill.Outcome == NeedsReplay }
 
 // needSeparateDecisions reports whether an operator may want to fill only some of the gaps. A topic or cluster can be
 // new on purpose, and its backfill would publish years of rows.

@@ -44,10 +44,10 @@ func NoteGap(ctx context.Context, db Executor, slot string, g Gap) (err error) {
 			return err
 		}
 	}
-	flags := stored.GapFlags{Only: g.Only && g.Reason == PublicationChanged, NewTables: g.NewTables, Partition: g.OfPartition, Manual: g.Manual}
 	err = bind("noteGap", args{
 		"slot": slot, "from": g.From.String(), "to": g.To.String(), "reason": g.Reason, "detail": logging.Mask(g.Detail),
-		"published_before": g.PublishedBefore, "lengthened": g.Lengthened, "requested": g.NewTables, "flags": flags.Entries(),
+		"published_before": g.PublishedBefore, "lengthened": g.Lengthened, "new_tables": g.NewTables, "manual": g.Manual,
+		"kafka_before": g.KafkaBefore, "kafka_after": g.KafkaAfter,
 		"tables": notNull(g.Tables), "only": g.Only || g.Reason == TableUnknown, "partition": g.OfPartition, "offsets": string(offsets),
 	}).exec(ctx, db)
 	if err != nil || len(g.Lost) == 0 {
@@ -62,34 +62,42 @@ func NoteGap(ctx context.Context, db Executor, slot string, g Gap) (err error) {
 	}).exec(ctx, db)
 }
 
-// CloseGap closes a gap with a reason. It returns false if no open gap has that id.
-func CloseGap(ctx context.Context, db Executor, slot string, id int64, because string) (closed bool, err error) {
-	n, err := bind("closeGap", args{"slot": slot, "id": id, "because": because}).affected(ctx, db)
+// CloseGap closes a gap without a backfill. It returns false if no open gap has that id.
+func CloseGap(ctx context.Context, db Executor, slot string, id int64, as Closing, note string) (closed bool, err error) {
+	n, err := bind("closeGap", args{"slot": slot, "id": id, "as": string(as), "note": note}).affected(ctx, db)
 	return n > 0, err
 }
 
 // gapRow is a result with some of a gap's fields.
 type gapRow struct {
 	Gap
-	OffsetList []partitionOffset
+	OffsetList                           []partitionOffset
+	WantedAll                            bool
+	WantedFrom, BackfillAt, BackfillFrom *time.Time
+	BackfillOutcome                      *BackfillOutcome
+	BackfillEvents, BackfillRows         *int64
+	BackfillError                        *stored.Failure
+	UnprovenTo                           pglogrepl.LSN
 }
 
-// decode unpacks the flags and offsets of a row of listOpenGaps.
+// decode assembles the gap in a row of listOpenGaps.
 func (r *gapRow) decode() (Gap, error) {
 	g := r.Gap
-	flags, recent, err := stored.CutGapFlags(g.Recent)
-	g.Recent, g.Only, g.NewTables, g.Asked = recent, flags.Only, flags.NewTables, flags.Asked
-	g.OfPartition = flags.Partition
-	g.Manual = flags.Manual
-	g.Wanted = Wanted{From: flags.WantedFrom, All: flags.WantedAll}
+	g.Wanted = Wanted{From: zeroIfNull(r.WantedFrom).UTC(), All: r.WantedAll}
+	if r.BackfillOutcome != nil {
+		g.Backfill = Backfill{
+			Outcome: *r.BackfillOutcome, At: zeroIfNull(r.BackfillAt), Published: r.BackfillEvents != nil, Events: zeroIfNull(r.BackfillEvents),
+			Rows: zeroIfNull(r.BackfillRows), From: zeroIfNull(r.BackfillFrom), UnprovenTo: r.UnprovenTo, Error: r.BackfillError,
+		}
+	}
 	g.Polled, g.Offsets = IsCursor(g.Slot), offsetMap(r.OffsetList)
 	if g.Reason == KafkaLost {
 		g.Losses = len(r.OffsetList)
 	}
-	if stored.ParseGapProblem(g.Problem).Unproven && !g.Unproven() {
-		g.Problem = "" // the gap has grown, and needs another backfill
+	if g.Backfill.LacksOnlyProof() && !g.Unproven() {
+		g.Backfill = Backfill{} // the gap has grown, and needs another backfill
 	}
-	return g, err
+	return g, nil
 }
 
 // OpenGaps returns the open gaps of a slot.
@@ -120,7 +128,7 @@ func ForeseeGap(ctx context.Context, conn *pgx.Conn, slot, systemID string) (Gap
 		gap.Reason, gap.PublishedBefore = AnotherCluster, ""
 	}
 	evidence, err := one[gapRow](ctx, conn, bind("readGapEvidence", args{"slot": slot}))
-	gap.Recent, gap.Copied = evidence.Recent, evidence.Copied
+	gap.LastTransactions, gap.LastRows, gap.Copied = evidence.LastTransactions, evidence.LastRows, evidence.Copied
 	return gap, err
 }
 
@@ -194,8 +202,7 @@ func gapIDs(gaps []Gap) []int64 { return column(gaps, func(g *Gap) int64 { retur
 // RequestRefill stores an operator's request to backfill gaps, which the running relay or the next one carries out. It
 // returns how many of them are open and can be backfilled.
 func RequestRefill(ctx context.Context, db Executor, slot string, gaps []Gap, wanted Wanted) (int64, error) {
-	flags := stored.GapFlags{Asked: true, WantedAll: wanted.All, WantedFrom: wanted.From}
-	return bind("requestBackfill", args{"slot": slot, "ids": gapIDs(gaps), "flags": flags.Entries()}).affected(ctx, db)
+	return bind("requestBackfill", args{"slot": slot, "ids": gapIDs(gaps), "all": wanted.All, "from": nullIfZero(wanted.From)}).affected(ctx, db)
 }
 
 // RequestAutoRefill requests a backfill of the gaps that are Refillable.
@@ -219,25 +226,25 @@ func (s *Store) Refilling(ctx context.Context, rows int64) error {
 
 // RefillFailed stores why a backfill left these gaps open, and withdraws their request. If a gap of all tables is given alone and
 // with Only, the failure concerns just the given Entries: they get a gap of their own, and the request stays.
-func (s *Store) RefillFailed(ctx context.Context, gaps []Gap, why string) error {
+func (s *Store) RefillFailed(ctx context.Context, gaps []Gap, b Backfill) error {
 	return s.do(ctx, "record why the backfill left gaps open", func(ctx context.Context, conn *pgx.Conn) error {
 		if len(gaps) == 1 && gaps[0].Only && len(gaps[0].Entries) > 0 {
 			g := gaps[0]
 			split, err := one[bool](ctx, conn, s.bind("splitGap", args{
-				"id": g.ID, "tables": g.Entries, "flags": stored.GapFlags{Only: true}.Entries(), "problem": storable(conn, why),
+				"id": g.ID, "tables": g.Entries, "backfill": b.encode(conn),
 				"detail": "the backfill of gap " + strconv.FormatInt(g.ID, 10) + " left out table " + stored.TableName(g.Entries[0]),
 			}))
 			if split || err != nil {
 				return err
 			}
 		}
-		if stored.ParseGapProblem(why).Unproven {
+		if b.LacksOnlyProof() {
 			if err := s.checkBackfilledServer(ctx, conn, gaps); err != nil {
 				return err
 			}
 		}
 		return s.bind("failBackfill", args{
-			"ids": gapIDs(gaps), "unproven": column(gaps, unprovenProblem), "problem": storable(conn, why),
+			"ids": gapIDs(gaps), "unproven": column(gaps, unprovenAt), "backfill": b.encode(conn), "published": b.Published,
 			"ends": column(gaps, func(g *Gap) string { return g.To.String() }),
 		}).exec(ctx, conn)
 	})
@@ -245,28 +252,28 @@ func (s *Store) RefillFailed(ctx context.Context, gaps []Gap, why string) error 
 
 // Refilled closes requested or unproven gaps whose events are published. It fails if the server has changed since the claim: a
 // restored one can have other rows, and lack what the backfill has quarantined.
-func (s *Store) Refilled(ctx context.Context, gaps []Gap, because string) error {
+func (s *Store) Refilled(ctx context.Context, gaps []Gap, b Backfill) error {
 	return s.do(ctx, "close the gaps", func(ctx context.Context, conn *pgx.Conn) error {
 		if err := s.checkBackfilledServer(ctx, conn, gaps); err != nil {
 			return err
 		}
-		if stored.ParseGapClosing(because).OnDeclaration {
-			return s.closeOnDeclaration(ctx, conn, gaps, because)
+		if b.Outcome == Declared {
+			return s.closeOnDeclaration(ctx, conn, gaps, b)
 		}
-		_, err := closeBackfilled(ctx, conn, s.slot, gaps, because)
+		_, err := closeBackfilled(ctx, conn, s.slot, gaps, b.encode(conn), Closing(b.Outcome), b.Proof)
 		return err
 	})
 }
 
-// closeBackfilled returns the ids of the gaps that it has closed.
-func closeBackfilled(ctx context.Context, db Executor, slot string, gaps []Gap, because string) ([]int64, error) {
+// closeBackfilled returns the ids of the gaps that it has closed. backfill has the columns to change, as JSON.
+func closeBackfilled(ctx context.Context, db Executor, slot string, gaps []Gap, backfill string, as Closing, note string) ([]int64, error) {
 	var end pglogrepl.LSN
 	for _, g := range gaps {
 		end = max(end, g.To)
 	}
 	return all[int64](ctx, db, bind("closeBackfilledGaps", args{
-		"slot": slot, "ids": gapIDs(gaps), "losses": column(gaps, func(g *Gap) int { return g.Losses }), "unproven": column(gaps, unprovenProblem),
-		"end": end.String(), "because": because,
+		"slot": slot, "ids": gapIDs(gaps), "losses": column(gaps, func(g *Gap) int { return g.Losses }), "unproven": column(gaps, unprovenAt),
+		"end": end.String(), "backfill": backfill, "as": string(as), "note": note,
 	}))
 }
 
@@ -292,7 +299,15 @@ func GivenUpSince(ctx context.Context, db Executor, slot string, since time.Time
 	return all[GivenUp](ctx, db, bind("listGivenUpGaps", args{"slot": slot, "since": since}))
 }
 
-// ClosedBecause returns the reason with which the last gap was closed.
-func ClosedBecause(ctx context.Context, db Executor, slot string) (because string, err error) {
-	return one[string](ctx, db, bind("readLastClosing", args{"slot": slot}))
+// Closed is how a gap was closed.
+type Closed struct {
+	ClosedAs       Closing
+	ClosedNote     string
+	BackfillEvents *int64
+	BackfillFrom   *time.Time
+}
+
+// LastClosed returns how the slot's last gap was closed.
+func LastClosed(ctx context.Context, db Executor, slot string) (Closed, error) {
+	return one[Closed](ctx, db, bind("readLastClosing", args{"slot": slot}))
 }

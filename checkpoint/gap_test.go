@@ -245,7 +245,7 @@ func TestQuarantineFollows(t *testing.T) {
 
 	claim(t, renamed.Store, "second")
 	must.OK(renamed, renamed.Save(t.Context(), checkpoint.Checkpoint{SystemID: "7000", Timeline: 1, LSN: 0x90, KafkaCluster: "k", Tables: tables}, false))
-	testkit.Exec(t, old.dsn, "insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, closed_at, closed_because) values ('renamed', '0/40', '0/50', 'slot_missing', '', now(), '1 events are published from the table, of 2 that it has')")
+	testkit.Exec(t, old.dsn, "insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at, closed_because) values ('renamed', '0/40', '0/50', 'slot_missing', '', now(), '1 events are published from the table, of 2 that it has')")
 	must.OK(old, checkpoint.TakeBack(t.Context(), db, "orders", 0x40, nil))
 	old.same("back at the old name", 2, len(old.known().Open))
 	old.same("left at the new one", 0, len(renamed.known().Open))
@@ -305,9 +305,9 @@ func TestSuccessor(t *testing.T) {
 		}
 		testkit.Exec(t, dsn, "delete from walpost.checkpoint", "delete from walpost.gap",
 			"insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, tables) values ('old', '7000', 1, '0/110', 'k', '{42 public.outbox}'), ('"+tc.name+"', '7000', 1, '0/300', '"+tc.cluster+"', '"+tables+"')",
-			"insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, closed_at, closed_because) values ('"+tc.name+"', '"+tc.began+"', '0/200', 'slot_missing', '', now(), '"+tc.because+"')")
+			"insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at, closed_because) values ('"+tc.name+"', '"+tc.began+"', '0/200', 'slot_missing', '', now(), '"+tc.because+"')")
 		if tc.later != "" {
-			testkit.Exec(t, dsn, "insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, closed_at, closed_because) values ('"+tc.name+"', '0/210', '0/220', 'slot_moved', '', now(), '"+tc.later+"')")
+			testkit.Exec(t, dsn, "insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at, closed_because) values ('"+tc.name+"', '0/210', '0/220', 'slot_moved', '', now(), '"+tc.later+"')")
 		}
 		got, err := checkpoint.SuccessorOf(t.Context(), conn, "old", 0x120)
 		if found := got.Slot != ""; err != nil || found != (tc.name == "renamed") || found && got.LSN != 0x300 {
@@ -632,7 +632,7 @@ func TestI9ReasonIsNoBackfill(t *testing.T) {
 	conn := testkit.Connect(t, dsn)
 	testkit.Exec(t, dsn, `insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, tables)
 		values ('old', '7000', 1, '0/110', 'k', '{42 public.outbox}'), ('new', '7000', 1, '0/300', 'k', '{42 public.outbox}')`,
-		`insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, closed_at) values ('new', '0/100', '0/200', 'slot_missing', '', now())`)
+		`insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at) values ('new', '0/100', '0/200', 'slot_missing', '', now())`)
 	const summary = "5 events are published from the table, of 9 that it has"
 	for because, want := range map[string]bool{summary: true, "given up: published from the table by hand": false, "given up: " + summary: false, "given up: x\n" + summary: false} {
 		testkit.ExecOn(t, conn, "update walpost.gap set closed_because = $1", because)

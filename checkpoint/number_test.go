@@ -28,7 +28,7 @@ func TestNumbersAfterLogicalReplication(t *testing.T) {
 	testkit.Exec(t, dsn,
 		`insert into walpost.operator_log (id, run, slot, operator, command, arguments, reason, plan) overriding system value
 		 select n, 'r', 'orders', 'o', 'c', '{}', '', '{}' from generate_series(1, 5) n`,
-		`insert into walpost.gap (id, slot, from_lsn, reason, detail) overriding system value values (1, 'other', '0/1', 'slot_missing', '')`)
+		`insert into walpost.gap (id, slot, from_lsn, reason, description) overriding system value values (1, 'other', '0/1', 'slot_missing', '')`)
 	if !behind() {
 		t.Error("nothing is behind")
 	}
@@ -74,7 +74,7 @@ func TestLogKeepsItsNumbers(t *testing.T) {
 	note := func(slot string) error {
 		return checkpoint.NoteGap(t.Context(), conn, slot, checkpoint.Gap{From: 1, Reason: checkpoint.SlotMissing})
 	}
-	testkit.Exec(t, dsn, `insert into walpost.gap (id, slot, from_lsn, reason, detail) overriding system value values (1, 'other', '0/1', 'slot_missing', '')`)
+	testkit.Exec(t, dsn, `insert into walpost.gap (id, slot, from_lsn, reason, description) overriding system value values (1, 'other', '0/1', 'slot_missing', '')`)
 	must.OK(t, note("first"))
 	testkit.ExecOn(t, conn, "select setval('walpost.gap_id_seq', 9223372036854775807)")
 	_, mend, _ := strings.Cut(pg.Describe(note("second")).Hint(), ": ")

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Quarantined is an event in quarantine, as it would have been sent.
@@ -29,7 +30,9 @@ type Quarantined struct {
 	Ordinal uint32
 	Digest  [16]byte
 
-	Reason, Detail string // why it was refused; empty if it is only blocked
+	Reason         string          // why it was refused; empty if it is only blocked
+	Refusal        *stored.Failure // may be nil
+	Obstacle       *stored.Failure // what kept the last retry from sending it, or nil. Storing the event clears it.
 	EventID, Table string
 
 	Topic     string
@@ -65,32 +68,34 @@ const (
 
 // eventRow is the result of the statements that read whole events.
 type eventRow struct {
-	ID             int64
-	Number         *int64
-	State          State
-	CommitLSN      pglogrepl.LSN
-	Ordinal        int64 // without a position, it can be an id
-	Digest         [16]byte
-	Reason, Detail string
-	EventID        string
-	SourceTable    string
-	Topic          string
-	Partition      int32
-	Key, Value     []byte
-	Bytes          int
-	ValueSHA256    []byte
-	IsRow          bool
-	Headers        []storedHeader
-	RecordTime     time.Time
-	CommittedAt    *time.Time
-	NotedAt        time.Time
-	Attempts       int
-	RetryAt        *time.Time
+	ID                int64
+	Number            *int64
+	State             State
+	CommitLSN         pglogrepl.LSN
+	Ordinal           int64 // without a position, it can be an id
+	Digest            [16]byte
+	Reason            string
+	Refusal, Obstacle *stored.Failure
+	EventID           string
+	SourceTable       string
+	Topic             string
+	Partition         int32
+	Key, Value        []byte
+	Bytes             int
+	ValueSHA256       []byte
+	IsRow             bool
+	Headers           []storedHeader
+	RecordTime        time.Time
+	CommittedAt       *time.Time
+	NotedAt           time.Time
+	Attempts          int
+	RetryAt           *time.Time
 }
 
 func (r *eventRow) decode() (Quarantined, error) {
 	q := Quarantined{
-		ID: r.ID, Number: r.ID, State: r.State, Commit: r.CommitLSN, Ordinal: uint32(r.Ordinal), Digest: r.Digest, Reason: r.Reason, Detail: r.Detail,
+		ID: r.ID, Number: r.ID, State: r.State, Commit: r.CommitLSN, Ordinal: uint32(r.Ordinal), Digest: r.Digest, Reason: r.Reason,
+		Refusal: r.Refusal, Obstacle: r.Obstacle,
 		EventID: r.EventID, Table: r.SourceTable, Topic: r.Topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Bytes: r.Bytes,
 		Reference: r.ValueSHA256, Row: r.IsRow, Headers: column(r.Headers, (*storedHeader).decode), Time: r.RecordTime,
 		Committed: zeroIfNull(r.CommittedAt), Since: r.NotedAt, Attempts: r.Attempts, RetryAt: zeroIfNull(r.RetryAt),
@@ -116,7 +121,7 @@ func eventColumns(conn *pgx.Conn, list []Quarantined) args {
 		"ordinal":      column(list, func(q *Quarantined) int64 { return int64(q.Ordinal) }),
 		"digest":       column(list, (*Quarantined).hexDigest),
 		"reason":       column(list, func(q *Quarantined) string { return q.Reason }),
-		"detail":       column(list, func(q *Quarantined) string { return storable(conn, q.Detail) }),
+		"refusal":      column(list, func(q *Quarantined) *string { return storableFailure(conn, q.Refusal) }),
 		"event_id":     column(list, func(q *Quarantined) string { return storableID(conn, q.EventID) }),
 		"source_table": column(list, func(q *Quarantined) string { return q.Table }),
 		"topic":        column(list, func(q *Quarantined) string { return q.Topic }),

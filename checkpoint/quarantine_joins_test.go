@@ -25,8 +25,8 @@ const manyEvents = 6000
 // a minute, so the server plans with numbers that are far off.
 func withWrongStatistics(t *testing.T, test func(*quarantine)) {
 	fill := func(topic, state string, n int) string {
-		return fmt.Sprintf(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-			select 'orders', '%s', '0/10', n, gen_random_uuid(), '', '', n::text, 'outbox', '%s', -1, (n %% 6)::text::bytea, 'v', false, '[]', now() from generate_series(1, %d) n`, state, topic, n)
+		return fmt.Sprintf(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+			select 'orders', '%s', '0/10', n, gen_random_uuid(), '', null, n::text, 'outbox', '%s', -1, (n %% 6)::text::bytea, 'v', false, '[]', now() from generate_series(1, %d) n`, state, topic, n)
 	}
 	const analyze = `analyze walpost.quarantine`
 	others, waiting := fill("other", "behind", manyEvents/2), fill("t", "topic", manyEvents/2)
@@ -178,8 +178,8 @@ func TestReleaseReadsOnlyItsEvents(t *testing.T) {
 	const events = 30_000
 	q := newQuarantine(t)
 	testkit.Exec(t, q.dsn, `alter table walpost.quarantine set (autovacuum_enabled = off)`, fmt.Sprintf(`
-		insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time, retry_at)
-		select 'orders', 'refused', '0/10', n, gen_random_uuid(), '', repeat('x', 600), n::text, 'outbox', 't', -1, n::text::bytea, 'v', false, '[]', now(), 'epoch'
+		insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time, retry_at)
+		select 'orders', 'refused', '0/10', n, gen_random_uuid(), '', jsonb_build_object('text', repeat('x', 600)), n::text, 'outbox', 't', -1, n::text::bytea, 'v', false, '[]', now(), 'epoch'
 		  from generate_series(1, %d) n`, events))
 	q.Store = checkpoint.NewStore(explained(t, q.dsn, events/2), "orders", "walpost/test")
 	defer q.Close(t.Context())

@@ -62,7 +62,7 @@ func (s *Store) refuseAgain(ctx context.Context, conn *pgx.Conn, list []Quaranti
 	return s.writeWithValues(ctx, conn, list, func() query {
 		c := eventColumns(conn, list)
 		return s.bind("refuseAgain", args{
-			"ids": eventIDs(list), "state": c["state"], "reason": c["reason"], "detail": c["detail"], "retry_at": c["retry_at"], "topic": c["topic"],
+			"ids": eventIDs(list), "state": c["state"], "reason": c["reason"], "refusal": c["refusal"], "retry_at": c["retry_at"], "topic": c["topic"],
 			"partition": c["partition"], "key": c["key"], "value": c["value"], "is_row": c["is_row"], "headers": c["headers"], "record_time": c["record_time"],
 		})
 	})
@@ -120,9 +120,9 @@ func (s *Store) Reorder(ctx context.Context) error {
 }
 
 // SetTopicReason replaces the reason of the events that wait for a topic.
-func (s *Store) SetTopicReason(ctx context.Context, topic, reason, detail string) error {
+func (s *Store) SetTopicReason(ctx context.Context, topic, reason string, refusal *stored.Failure) error {
 	return s.do(ctx, "record why events are quarantined", func(ctx context.Context, conn *pgx.Conn) error {
-		return s.write(ctx, conn, s.bind("setTopicReason", args{"topic": topic, "reason": reason, "detail": storable(conn, detail)}))
+		return s.write(ctx, conn, s.bind("setTopicReason", args{"topic": topic, "reason": reason, "refusal": storableFailure(conn, refusal)}))
 	})
 }
 

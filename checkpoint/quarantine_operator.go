@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Selection selects among the events that are refused or wait for their topic. The zero value selects all of them. The
@@ -253,10 +254,10 @@ func nameLockHolder(ctx context.Context, db Beginner, slot string, timeout error
 // Outcome counts what has become of retried events.
 type Outcome struct {
 	Published, Waiting, Refused int
-	Untried                     int    // those of Refused that were not even sent
-	Behind                      int    // those of Refused that are only blocked
-	Discarded                   int    // by another operator
-	Detail                      string // the detail of one of Refused
+	Untried                     int             // those of Refused that were not even sent
+	Behind                      int             // those of Refused that are only blocked
+	Discarded                   int             // by another operator
+	Latest                      *stored.Failure // the obstacle of one of Untried, or else the refusal of one of Refused
 }
 
 // OutcomeOf returns what has become of events. It takes numbers, because IDs can change. An event that is neither open nor

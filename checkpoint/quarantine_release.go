@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // ReleaseBytes bounds the memory of the events of one release. A larger event is released alone.
@@ -186,9 +187,9 @@ func (s *Store) Unreleased(ctx context.Context, ids []int64, in time.Duration) e
 
 // NotTried records why released events were not even sent. If their blocker is resolved, head is the event that blocks
 // the others from then on. Otherwise it is zero.
-func (s *Store) NotTried(ctx context.Context, ids []int64, head int64, why string) error {
+func (s *Store) NotTried(ctx context.Context, ids []int64, head int64, why *stored.Failure) error {
 	return s.doJoins(ctx, "record a failed release from quarantine", func(ctx context.Context, conn *pgx.Conn) error {
-		return s.bind("markNotTried", args{"ids": ids, "head": head, "why": storable(conn, why)}).exec(ctx, conn)
+		return s.bind("markNotTried", args{"ids": ids, "head": head, "why": storableFailure(conn, why)}).exec(ctx, conn)
 	})
 }
 

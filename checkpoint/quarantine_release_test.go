@@ -482,7 +482,7 @@ func TestPositionsOfAnotherCluster(t *testing.T) {
 			q := newQuarantine(t, old)
 			must.OK(q, q.KeepPart(t.Context(), checkpoint.Position{Commit: old.Commit, Ordinal: old.Ordinal}, 0, []byte("row")))
 			db := testkit.Connect(t, q.dsn)
-			testkit.Exec(t, q.dsn, `insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, closed_at) values ('orders', 'F00/0', 'F00/9', 'publication_changed', '', now())`)
+			testkit.Exec(t, q.dsn, `insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at) values ('orders', 'F00/0', 'F00/9', 'publication_changed', '', now())`)
 			q.same("positions in the same cluster", 1, len(q.known().Known))
 
 			if how == "init" {

@@ -202,9 +202,9 @@ type Overtaken struct {
 func (s *Store) NoteOvertaken(ctx context.Context, list []Overtaken) (events int64, err error) {
 	err = s.doJoins(ctx, "record that Kafka has newer events than the quarantine", func(ctx context.Context, conn *pgx.Conn) error {
 		events, err = one[int64](ctx, conn, s.bind("markOvertaken", args{
-			"ids":    column(list, func(o *Overtaken) int64 { return o.ID }),
-			"newer":  column(list, func(o *Overtaken) *time.Time { return nullIfZero(o.By) }),
-			"detail": stored.Explain(ErrNewerInKafka),
+			"ids":     column(list, func(o *Overtaken) int64 { return o.ID }),
+			"newer":   column(list, func(o *Overtaken) *time.Time { return nullIfZero(o.By) }),
+			"refusal": storableFailure(conn, stored.FailureOf(NewerInKafka, ErrNewerInKafka)),
 		}))
 		return err
 	})

@@ -52,7 +52,7 @@ func (q *QuarantineSummary) String() string {
 	}
 	text := fmt.Sprintf("%d events wait in quarantine", q.Events)
 	for _, r := range q.Reasons[:min(len(q.Reasons), 3)] {
-		text += "; " + cmp.Or(stored.ParseQuarantineDetail(r.Detail).Latest.Cause, r.Reason)
+		text += "; " + cmp.Or(r.Obstacle.Cause(), r.Refusal.Cause(), r.Reason)
 	}
 	return text
 }
@@ -62,22 +62,17 @@ type QuarantineReason struct {
 	Reason     string
 	Topic      string // empty if the events have none
 	Events     int64
-	Oldest     time.Time // when the first was quarantined
-	First      time.Time // the oldest record timestamp
-	Largest    int64     // the size of the largest refused event
-	Partition  int32     // the highest partition
-	Future     bool      // TooNew holds for one of them
-	Detail     string    // the detail of one of them, preferably of one that was not even sent
-	RetryAt    time.Time // the next scheduled retry, or zero
-	WholeTopic bool      // they wait for their topic
-	Unasked    bool      // they are records of logical messages that a connector publishes by default
-	HasOffsets bool      // the slot has written a topic, or is about to
-}
-
-// Words returns the cause and the hint that were stored with the refusal.
-func (r *QuarantineReason) Words() (why, hint string) {
-	refusal := stored.ParseQuarantineDetail(r.Detail).Refusal
-	return refusal.Cause, refusal.Hint
+	Oldest     time.Time       // when the first was quarantined
+	First      time.Time       // the oldest record timestamp
+	Largest    int64           // the size of the largest refused event
+	Partition  int32           // the highest partition
+	Future     bool            // TooNew holds for one of them
+	Refusal    *stored.Failure // of one of them, or nil
+	Obstacle   *stored.Failure // of one that the last retry could not send, or nil
+	RetryAt    time.Time       // the next scheduled retry, or zero
+	WholeTopic bool            // they wait for their topic
+	Unasked    bool            // they are records of logical messages that a connector publishes by default
+	HasOffsets bool            // the slot has written a topic, or is about to
 }
 
 // TooNew reports whether a timestamp that Kafka refused was too far in the future, and not too old.
@@ -124,7 +119,7 @@ func ReadQuarantine(ctx context.Context, db Executor, slot string) (*QuarantineS
 		return q, err
 	}
 	pieces, err := one[struct{ Bytes, MessageBytes int64 }](ctx, db, bind("sumPieces", args{"slot": slot}))
-	if ignoreNoStore(err) != nil { // version 1 of the schema lacks walpost.quarantine_part
+	if ignoreNoStore(err) != nil {
 		return nil, err
 	}
 	q.Bytes += pieces.Bytes

@@ -285,5 +285,5 @@ func (s *Store) refuseMissingRows(ctx context.Context, conn *pgx.Conn, list []Qu
 	if len(list) == 0 {
 		return false, nil
 	}
-	return true, s.write(ctx, conn, s.bind("refuseMissingRows", args{"ids": eventIDs(list), "detail": stored.Explain(ErrRowMissing)}))
+	return true, s.write(ctx, conn, s.bind("refuseMissingRows", args{"ids": eventIDs(list), "refusal": storableFailure(conn, stored.FailureOf(RowMissing, ErrRowMissing))}))
 }

@@ -272,7 +272,7 @@ func column[E, T any](list []E, value func(*E) T) []T {
 }
 
 // notNull returns an array parameter that is empty rather than NULL.
-func notNull(list []string) []string { return append([]string{}, list...) }
+func notNull[T any](list []T) []T { return append([]T{}, list...) }
 
 // nullIfZero converts the zero time to NULL, and zeroIfNull converts it back.
 func nullIfZero(t time.Time) *time.Time {
@@ -282,9 +282,9 @@ func nullIfZero(t time.Time) *time.Time {
 	return &t
 }
 
-func zeroIfNull(t *time.Time) time.Time {
+func zeroIfNull[T any](t *T) (zero T) {
 	if t == nil {
-		return time.Time{}
+		return zero
 	}
 	return *t
 }

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-
-	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // Cleaned is one line of the ledger of the outbox rows that walpost has deleted.
@@ -133,9 +131,9 @@ type Publishers struct{ rows []publisherRow }
 
 type publisherRow struct {
 	Publisher
-	Recent      []string
-	OIDs        []uint32 // of the tables that the checkpoint lists
-	OfAllTables bool     // the relay also counts for other tables
+	LastTransactions map[string]string
+	OIDs             []uint32 // of the tables that the checkpoint lists
+	OfAllTables      bool     // the relay also counts for other tables
 }
 
 // ReadPublishers reads the checkpoints. Read the gaps afterwards: a relay records a gap before its checkpoint passes it.
@@ -149,7 +147,7 @@ func (p Publishers) Of(oid uint32, table string) (list []Publisher) {
 	for _, r := range p.rows {
 		r.Knows = slices.Contains(r.OIDs, oid)
 		if r.Knows || r.OfAllTables {
-			r.Last, _ = stored.LastTransaction(r.Recent, table)
+			r.Last = r.LastTransactions[table]
 			list = append(list, r.Publisher)
 		}
 	}
@@ -158,16 +156,7 @@ func (p Publishers) Of(oid uint32, table string) (list []Publisher) {
 
 // GapsOfTable returns the open gaps of all slots that affect a table.
 func GapsOfTable(ctx context.Context, conn *pgx.Conn, oid uint32, table string) ([]Gap, error) {
-	type row struct {
-		Gap
-		Last string
-	}
-	return allAs(ctx, conn, bind("listGapsOfTable", args{"oid": fmt.Sprint(oid), "table": table}), func(r *row) (Gap, error) {
-		if r.Last != "" {
-			r.Recent = []string{r.Last}
-		}
-		return r.Gap, nil
-	})
+	return allAs(ctx, conn, bind("listGapsOfTable", args{"oid": fmt.Sprint(oid), "table": table}), func(r *gapRow) (Gap, error) { return r.Gap, nil })
 }
 
 // NoteUnpublished records that cleanup deletes rows which a slot's relay may not have published. For that relay they

@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"regexp"
@@ -37,7 +38,7 @@ func objectsCreatedBy(command string) (names []string) {
 	return names
 }
 
-// Current is an SQL condition: the schema has every table and required column, and the index and triggers that a relay needs.
+// Current is an SQL condition: the schema has every table and column, and the index and triggers that a relay needs.
 // ReadSchema reports the version.
 var Current = `(not exists (select from (values ` + requiredColumnsSQL() + `) t (name, columns)
               where not columns::name[] <@ array(select attname from pg_attribute where attrelid = to_regclass(t.name) and not attisdropped))
@@ -47,31 +48,23 @@ var Current = `(not exists (select from (values ` + requiredColumnsSQL() + `) t 
 // Signed is an SQL condition: the server signs the entries of the operator log. A relay works without that.
 const Signed = `exists (select from pg_trigger where tgrelid = to_regclass('walpost.operator_log') and tgname = 'sign_operation')`
 
-var (
-	tableDefinition = regexp.MustCompile(`(?s)\ncreate table if not exists (\S+) \((.*?)\n\)`)
-	// columnDefinition matches a column with its comment. A table constraint has no comment.
-	columnDefinition = regexp.MustCompile(`\n  -- (.*)(?:\n  --.*)*\n  (\w+) `)
-)
+// columnName matches the name in a column's definition, which a type follows. A table constraint has none.
+var columnName = regexp.MustCompile(`(?m)^  (\w+) +(?:text|integer|bigint|boolean|bytea|jsonb|uuid|timestamptz|pg_lsn|xid8)`)
 
-// requiredColumnsSQL returns a row of VALUES for each table: its name, and the columns whose comments do not begin
-// with "Optional.".
+// requiredColumnsSQL returns a row of VALUES for each table: its name and its columns.
 func requiredColumnsSQL() string {
 	var rows []string
-	for _, table := range tableDefinition.FindAllStringSubmatch(readSQL("sql/schema/relay.sql"), -1) {
-		var names []string
-		for _, definition := range columnDefinition.FindAllStringSubmatch(table[2], -1) {
-			if !strings.HasPrefix(definition[1], "Optional.") {
-				names = append(names, definition[2])
-			}
+	for _, statement := range relaySchema() {
+		if rest, ok := strings.CutPrefix(statement, "create table if not exists "); ok {
+			names := column(columnName.FindAllStringSubmatch(rest, -1), func(match *[]string) string { return (*match)[1] })
+			rows = append(rows, fmt.Sprintf("\n  ('%s', '{%s}')", strings.Fields(rest)[0], strings.Join(names, ",")))
 		}
-		rows = append(rows, fmt.Sprintf("\n  ('%s', '{%s}')", table[1], strings.Join(names, ",")))
 	}
 	return strings.Join(rows, ",")
 }
 
-// migrations are the files that take the tables from each version to the next, beginning at 0. A migration only adds,
-// so that a relay works with tables of a later version. It is idempotent, so that running all of them restores what
-// was dropped. A released one never changes.
+// migrations are the files that take the tables from each version to the next, beginning at 0. Each is idempotent, so that
+// running all of them restores what was dropped. A released one never changes.
 var migrations, _ = fs.Glob(sqlFiles, "sql/migrations/*.sql")
 
 // Statements create the relay's tables in a new installation. The schema walpost must exist.
@@ -85,20 +78,21 @@ func storeVersionSQL() string {
 	return bind("storeVersion", nil).fill("comment", stored.VersionComment(len(migrations))).sql()
 }
 
-// migrateSQL returns one statement that runs the migrations after a version. It raises the stored version, and never
-// lowers it.
+// migrateSQL returns one statement that runs the migrations after a version, unless the tables are current. It raises
+// the stored version, and never lowers it.
 func migrateSQL(version int) string {
-	var steps []string
+	steps := []string{bind("refuseOlderRelays", nil).sql()}
 	for _, file := range migrations[min(version, len(migrations)):] {
 		steps = append(steps, strings.TrimSuffix(readSQL(file), ";\n"))
 	}
-	storedVersion := stored.VersionSQL("obj_description('walpost.checkpoint'::regclass, 'pg_class')")
-	return WithGrants(append(steps, fmt.Sprintf("if coalesce(%s, 0) < %d then\n  %s;\nend if", storedVersion, len(migrations), storeVersionSQL()))...)
+	older := fmt.Sprintf("coalesce(%s, 0) < %d", stored.VersionSQL("obj_description(to_regclass('walpost.checkpoint'), 'pg_class')"), len(migrations))
+	steps = append(steps, fmt.Sprintf("if %s then\n  %s;\nend if", older, storeVersionSQL()))
+	return WithGrants(fmt.Sprintf("if %s or not %s or not %s then\n%s;\nend if", older, Current, Signed, strings.Join(steps, ";\n")))
 }
 
 // Schema is the state of the relay's tables.
 type Schema struct {
-	// Version is 0 if there are no tables. A newer version than this release's works, because migrations only add.
+	// Version is 0 if there are no tables. A newer version than this release's works unless it has dropped a column.
 	Version int
 
 	stored     bool // Version was read from the table's comment, and not inferred
@@ -119,51 +113,54 @@ func ReadSchema(ctx context.Context, conn *pgx.Conn) (s Schema, err error) {
 	return s, err
 }
 
-// requiredVersion is the oldest version that a relay works with. Later ones add optional columns.
-const requiredVersion = 2
-
-func (s Schema) outdated() bool { return s.Version > 0 && s.Version < requiredVersion }
-
-// LacksOptionalColumns reports whether the tables work, although their owner has not run the latest migrations.
-func (s Schema) LacksOptionalColumns() bool {
-	return s.Version >= requiredVersion && s.Version < len(migrations)
-}
+// Outdated reports whether the tables exist, and lack a migration.
+func (s Schema) Outdated() bool { return s.Version > 0 && s.Version < len(migrations) }
 
 // upgradable reports whether the role owns tables that lack a migration or their stored version.
 func (s Schema) upgradable() bool { return s.owned && (!s.stored || s.Version < len(migrations)) }
 
+// OutdatedHint is the remedy for tables that lack a migration.
+var OutdatedHint = problem.Do("stop the relays of the older version, and run %q as the owner of the tables", walpost.Init)
+
+// IsOutdated reports whether an error shows that walpost's tables exist and lack a column, so that their contents are unknown.
+func IsOutdated(err error) bool {
+	return errors.Is(err, ErrNoStore) && pg.SQLState(err) == pgerrcode.UndefinedColumn
+}
+
 // Check returns an error if the tables are too old for this release, or incomplete.
 func (s Schema) Check() error {
-	hint := problem.Do("run %q as the owner of the tables", walpost.Init)
 	switch {
-	case s.outdated():
-		return &pg.Error{Fix: hint, Text: fmt.Sprintf(
-			"the tables in schema walpost have version %d, and this release needs version %d: a crash of the relay can duplicate events", s.Version, requiredVersion)}
+	case s.Outdated():
+		return &pg.Error{Fix: OutdatedHint, Text: fmt.Sprintf(
+			"the tables in schema walpost are outdated: they have version %d, and this release needs version %d to read gaps and to prevent duplicates", s.Version, len(migrations))}
 	case s.incomplete:
-		return &pg.Error{Fix: hint, Text: "a table, column or trigger in schema walpost is missing: the checkpoint or the quarantine may not work"}
+		return &pg.Error{Fix: problem.Do("run %q as the owner of the tables", walpost.Init), Text: "a table, column or trigger in schema walpost is missing: the checkpoint or the quarantine may not work"}
 	}
 	return nil
 }
 
 // Migration returns the statement that brings existing tables up to date, or "" if they are. Only the owner
-// adds a missing version or an optional column, since the tables work without them.
+// adds a missing version, since the tables work without it.
 func (s Schema) Migration() string {
 	switch {
 	case s.incomplete:
 		return migrateSQL(0)
-	case s.outdated(), s.upgradable():
+	case s.Outdated(), s.upgradable():
 		return migrateSQL(s.Version)
 	}
 	return ""
 }
 
-// Migrate upgrades older tables in one transaction and stores their version, if the role owns them. It returns their
+// Migrate upgrades older tables in one transaction and stores their version, if the role owns them and no older relay runs. It returns their
 // state before and after. It neither creates tables nor restores dropped ones: events may be missing then, which
 // "walpost init" deals with.
 func (s *Store) Migrate(ctx context.Context) (before, after Schema, err error) {
 	err = s.do(ctx, "upgrade the tables", func(ctx context.Context, conn *pgx.Conn) error {
 		before, err = ReadSchema(ctx, conn)
-		if after = before; err != nil || !before.upgradable() {
+		if after = before; err == nil && before.Outdated() && !pg.IsPooled(s.connConfig) {
+			err = bind("awaitConversion", nil).exec(ctx, conn)
+		}
+		if err != nil || !before.upgradable() {
 			return err
 		}
 		migrate := func() error {

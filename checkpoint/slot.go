@@ -186,7 +186,7 @@ func (s *Store) NoteSnapshot(ctx context.Context, note Snapshot) error {
 }
 
 // NoteSnapshotProgress stores a JSON document that says how far the snapshot is. An empty one clears it. It needs the
-// claim, and returns ErrNoStore if the tables are older than version 3.
+// claim.
 func (s *Store) NoteSnapshotProgress(ctx context.Context, document string) error {
 	return s.do(ctx, "record the progress of the snapshot", func(ctx context.Context, conn *pgx.Conn) error {
 		return s.write(ctx, conn, s.bind("saveSnapshotProgress", args{"document": document}))

@@ -26,6 +26,9 @@ var sqlFiles embed.FS
 
 // expressions are the SQL expressions that other code owns, mostly the encoders and decoders of packed values.
 var expressions = map[string]any{
+	"BackfillColumns":             func() string { return backfillColumns },
+	"Filled":                      func() string { return FilledSQL },
+	"stored.MayRelay":             stored.MayRelaySQL,
 	"Current":                     func() string { return Current },
 	"DeletedTopicsSQL":            func() string { return DeletedTopicsSQL },
 	"KeepOrigin":                  func() string { return keepOriginSQL },
@@ -35,26 +38,16 @@ var expressions = map[string]any{
 	"pg.RowAge":                   pg.RowAge,
 	"pg.Server":                   func() string { return pg.ServerSQL },
 	"pg.WrittenSince":             pg.WrittenSince,
-	"stored.Backfilled":           stored.BackfilledSQL,
-	"stored.CountedTables":        stored.CountedTablesSQL,
 	"stored.DeletedTopic":         stored.DeletedTopicSQL,
 	"stored.DumpedTable":          stored.DumpedTableSQL,
-	"stored.ForeignDeletion":      stored.ForeignDeletionSQL,
-	"stored.GivenUp":              stored.GivenUpSQL,
-	"stored.GivenUpReason":        stored.GivenUpReasonSQL,
 	"stored.IsCursor":             stored.IsCursorSQL,
-	"stored.LastTransaction":      stored.LastTransactionSQL,
 	"stored.MarkHasTable":         stored.MarkHasTableSQL,
 	"stored.MarkHasUnpublished":   stored.MarkHasUnpublishedSQL,
 	"stored.MarkTables":           stored.MarkTablesSQL,
 	"stored.MarkWithUnpublished":  stored.MarkWithUnpublishedSQL,
-	"stored.NotTried":             stored.NotTriedSQL,
-	"stored.OnlyFlag":             stored.OnlyFlagSQL,
-	"stored.PartitionFlag":        stored.PartitionFlagSQL,
 	"stored.PartitionNames":       stored.PartitionNamesSQL,
 	"stored.Partitions":           stored.PartitionsSQL,
 	"stored.PartitionsExcept":     stored.PartitionsExceptSQL,
-	"stored.Recent":               stored.RecentSQL,
 	"stored.SameRelay":            stored.SameRelaySQL,
 	"stored.ShareCursor":          stored.ShareCursorSQL,
 	"stored.StatsPeriod":          stored.StatsPeriodSQL,
@@ -63,9 +56,6 @@ var expressions = map[string]any{
 	"stored.TopicID":              stored.TopicIDSQL,
 	"stored.TopicIDIn":            stored.TopicIDInSQL,
 	"stored.Version":              stored.VersionSQL,
-	"stored.WithGapFlags":         stored.WithGapFlagsSQL,
-	"stored.WithNotTried":         stored.WithNotTriedSQL,
-	"stored.VoidsDeclaration":     stored.VoidsDeclarationSQL,
 }
 
 // keepOriginSQL is the assignment that every update of walpost.checkpoint needs, unless it declares the row original.
@@ -78,7 +68,6 @@ type feature string
 const (
 	featureWAL         feature = "wal"         // positions are LSNs, and not those of a cursor
 	featureWALFile     feature = "wal_file"    // the server allows pg_walfile_name
-	featureExact       feature = "exact"       // the tables have the optional columns for exact offsets
 	featureLedger      feature = "ledger"      // the role can read walpost.cleaned
 	featurePieces      feature = "pieces"      // values are staged in walpost.quarantine_part
 	featureTransaction feature = "transaction" // a transaction is open

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -9,7 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // isPlain reports whether every database can store a text. None accepts NUL, and most encodings lack most characters.
@@ -100,3 +103,28 @@ func suitsJSON(text string) bool {
 	}
 	return escaped <= 4+len(text)/8 && isPlain(text)
 }
+
+// jsonObject returns a map as JSON. A nil map is an empty object.
+func jsonObject[V any](m map[string]V) string {
+	text, _ := json.Marshal(m) // strings and numbers cannot fail
+	return cmp.Or(strings.TrimPrefix(string(text), "null"), "{}")
+}
+
+// storableFailure returns a failure as JSON with storable texts, or nil. It has no escape of a character beyond ASCII,
+// which only some database encodings accept.
+func storableFailure(conn *pgx.Conn, f *stored.Failure) *string {
+	if f == nil {
+		return nil
+	}
+	clean := func(text string) string {
+		return lineSeparators.Replace(strings.ToValidUTF8(storable(conn, text), "?"))
+	}
+	text, _ := json.Marshal(stored.Failure{Code: clean(f.Code), Text: clean(f.Text), Steps: column(f.Steps, func(step *[]problem.StepPart) []problem.StepPart {
+		return column(*step, func(p *problem.StepPart) problem.StepPart {
+			return problem.StepPart{Text: clean(p.Text), Code: clean(p.Code)}
+		})
+	})})
+	return new(string(text))
+}
+
+var lineSeparators = strings.NewReplacer("\u2028", " ", "\u2029", " ")

@@ -52,7 +52,6 @@ type Store struct {
 	epoch     int64 // of this relay's claim: 0 before it, or lostClaim
 	owner     string
 	claimedOn string // the server that accepted the claim, as pg.ServerSQL identifies it
-	hasExact  bool   // the tables had featureExact at the claim
 	released  bool   // a release has begun since the last save, possibly after the caller read its offsets
 
 	// The latest writes to the quarantine since the claim. A database that lacks them was restored.
@@ -141,11 +140,7 @@ func (s *Store) bind(name string, a args) query {
 			a["epoch"] = s.epoch
 		}
 	}
-	q := bind(name, a).without(s.lacking...)
-	if !s.hasExact {
-		return q.without(featureExact)
-	}
-	return q
+	return bind(name, a).without(s.lacking...)
 }
 
 // silenceLimit ends every call during which the server sends nothing, as when the connection or a synchronous standby is

@@ -9,7 +9,6 @@ import (
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/kafka/isolation"
-	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // quarantineBlocked asks isolation.Decide about every blocked topic and partition, and carries out
@@ -77,7 +76,7 @@ func (k *Kafka) quarantinePartition(l *lane) bool {
 		name := q.name(l.topic.name, r.Key, false)
 		if _, more := keys[name]; !more {
 			keys[name] = r.Key
-			set.Scope, set.Reason, set.Detail = Refused, Unavailable, stored.Explain(e)
+			set.Scope, set.Reason, set.Refusal = Refused, Unavailable, FailureOf(e)
 		}
 		if frozen > 0 {
 			frozen--

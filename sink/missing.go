@@ -39,14 +39,14 @@ func (k *Kafka) forgetMissing(t *topic, waited bool) {
 	}
 }
 
-// creationFailure returns why Kafka refused to create a topic, with the hint, or "". Every record that is
+// creationFailure returns why Kafka refused to create a topic, or nil. Every record that is
 // quarantined for the topic carries it: the first ones may leave the quarantine, and the reason alone would
 // tell an operator to create the topic.
-func (m topicMap) creationFailure(name string) string {
+func (m topicMap) creationFailure(name string) *stored.Failure {
 	if t := m[name]; t != nil && t.uncreatable && t.hold != nil {
 		if e, ok := errors.AsType[*client.Error](t.hold.Err); ok {
-			return stored.Explain(e)
+			return FailureOf(e)
 		}
 	}
-	return ""
+	return nil
 }

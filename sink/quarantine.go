@@ -23,9 +23,9 @@ import (
 // it is refused itself, or because it comes after one that is.
 type Quarantined struct {
 	*Record
-	Scope  Scope
-	Reason string // short and stable, of the one that was refused
-	Detail string // the reason in words
+	Scope   Scope
+	Reason  string          // short and stable, of the one that was refused
+	Refusal *stored.Failure // may be nil
 	// Row says that the row could not be made into a record: Value has it as JSON.
 	Row bool
 }
@@ -126,7 +126,7 @@ func (q *quarantine) storeWaiting(topic string, key []byte, scope Scope) {
 	rel.waiting = slices.DeleteFunc(rel.waiting, func(r *Record) bool {
 		same := string(r.Key) == string(key)
 		if same {
-			q.writer.add(Quarantined{Record: r, Scope: scope, Reason: q.why[topic], Detail: q.topics.creationFailure(topic)})
+			q.writer.add(Quarantined{Record: r, Scope: scope, Reason: q.why[topic], Refusal: q.topics.creationFailure(topic)})
 		}
 		return same
 	})
@@ -194,9 +194,9 @@ func (q *quarantine) divert(r *Record) bool {
 func (q *quarantine) storeFollower(r *Record, scope Scope) {
 	set := Quarantined{Record: r, Scope: scope}
 	if scope == Topic {
-		set.Reason, set.Detail = q.why[r.Topic], q.topics.creationFailure(r.Topic)
+		set.Reason, set.Refusal = q.why[r.Topic], q.topics.creationFailure(r.Topic)
 		if set.Reason == RecordsLost {
-			set.Detail = RecordsLostDetail
+			set.Refusal = RecordsLostRefusal
 		}
 	}
 	q.writer.add(set)
@@ -246,7 +246,7 @@ func (k *Kafka) refuse(l *lane, v client.Verdict, detail string) bool {
 	}, func(r *Record) {
 		set := Quarantined{Record: r, Scope: Behind}
 		if first {
-			set.Scope, set.Reason, set.Detail = Refused, v.Reason, stored.Explain(failure(l.topic.name, l.partition, v, detail))
+			set.Scope, set.Reason, set.Refusal = Refused, v.Reason, FailureOf(failure(l.topic.name, l.partition, v, detail))
 			first = false
 		}
 		k.quarantine.writer.add(set)
@@ -270,10 +270,11 @@ func (k *Kafka) refuse(l *lane, v client.Verdict, detail string) bool {
 const RowTooLarge = "row_too_large"
 
 // Refuse sets a record aside that the caller cannot make, with those of its key that
-// come later. Without a topic there are none. It waits for room like Submit. After an
+// come later. Without a topic there are none. The refusal's code is the reason. It waits for room like Submit. After an
 // InARowError it has not set the record aside.
-func (k *Kafka) Refuse(ctx context.Context, r *Record, reason, detail string) error {
-	set := Quarantined{Record: r.clone(), Scope: Refused, Reason: reason, Detail: detail, Row: true}
+func (k *Kafka) Refuse(ctx context.Context, r *Record, refusal *stored.Failure) error {
+	reason := refusal.Code
+	set := Quarantined{Record: r.clone(), Scope: Refused, Reason: reason, Refusal: refusal, Row: true}
 	cost := set.Cost()
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -322,7 +323,7 @@ func (q *quarantine) storeQueue(records *queue, topic string, hold *Hold, each f
 	q.buffer.takeOut(records, topic, func([]byte) bool { return true }, func(r *Record) {
 		set := Quarantined{Record: r, Scope: Topic, Reason: hold.Reason}
 		if e != nil {
-			set.Detail = stored.Explain(e)
+			set.Refusal = FailureOf(e)
 		}
 		if _, behind := q.groups[q.name(topic, r.Key, false)]; behind {
 			set.Scope = Behind

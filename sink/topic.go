@@ -605,7 +605,7 @@ func (k *Kafka) createTopics(ctx context.Context, names []string) {
 			continue // the broker that was asked for it may not know of it yet: one that has just started takes seconds
 		}
 		t.uncreatable = true
-		k.holdTopic(t, fmt.Errorf("the topic does not exist, and "+CannotBeMade+" %w", err))
+		k.holdTopic(t, fmt.Errorf("%s: %w", notCreated, err))
 	}
 }
 

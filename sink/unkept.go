@@ -65,9 +65,9 @@ func unpacked(list []unkept) []Quarantined {
 // charged is what the record takes while it waits. The reason in words may be longer than the record: it names the topic several times.
 func (u *unkept) charged() int64 {
 	if u.body != nil {
-		return int64(len(u.body)+len(u.Detail)) + recordOverhead
+		return int64(len(u.body)) + u.refusalBytes() + recordOverhead
 	}
-	return u.unpackedCost + int64(len(u.Detail))
+	return u.unpackedCost + u.refusalBytes()
 }
 
 // hugeCost is the cost of a huge record, and zero for others. While it waits to be kept, the others need not wait: see pool.charged.
@@ -76,4 +76,11 @@ func (u *unkept) hugeCost() int64 {
 		return cost
 	}
 	return 0
+}
+
+func (u *unkept) refusalBytes() int64 {
+	if u.Refusal == nil {
+		return 0
+	}
+	return int64(len(u.Refusal.String()))
 }

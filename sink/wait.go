@@ -9,6 +9,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // A topic that has lost records takes no newer ones until the caller has decided about the lost ones: they
@@ -19,8 +20,9 @@ import (
 // RecordsLost is the Reason of that hold. The quarantine stores it.
 const RecordsLost = "records_lost"
 
-// RecordsLostDetail explains RecordsLost in the form of Quarantined.Detail.
-const RecordsLostDetail = recordsLostText + `; "walpost recover" publishes the lost events and then these; "walpost recover --give-up REASON" publishes only these`
+// RecordsLostRefusal explains RecordsLost.
+var RecordsLostRefusal = stored.FailureOf(RecordsLost, problem.New(recordsLostText,
+	problem.Do("%q publishes the lost events and then these", walpost.Recover).Or("%q publishes only these", walpost.GiveUp)))
 
 const recordsLostText = "Kafka has lost older records of the topic, and newer events wait for them"
 

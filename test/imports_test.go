@@ -285,6 +285,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "slot", "slot/catalog"},
 	"internal/relay/guard":      {"checkpoint", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "slot", "slot/catalog"},
+	"internal/relay/gaphint":    {"checkpoint", "internal/pg/stored"},
 	"internal/relay/health":     {"checkpoint", "internal/kafka/client", "internal/pg", "sink", "slot", "slot/catalog"},
 	"internal/relay/job":        {"checkpoint", "internal/pg", "internal/relay/health", "slot/catalog"},
 	"internal/relay/poll": {

@@ -70,7 +70,7 @@ anew as (
          lateral (select coalesce(written_by::xid <> checkpoint.xmin, false) as from_dump) origin
    where lsn > '0/0' or published_before is not null),
 noted as (
-  insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, tables, published_before)
+  insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, tables, published_before)
   select slot, lsn, begins, 'slot_moved', 'the cursor was recreated, and skips the events that were pending for the old one' || last, tables, published_before
     from anew where mark_column = '')
 update walpost.checkpoint set lsn = anew.begins, publication = case when anew.from_dump and anew.mark_column = '' then '' else publication end,

@@ -22,7 +22,7 @@ others as (
      and application_name not like 'walpost/%')
 select total.rows, cleaned, lately, period as in,
        total.rows > least(cleaned, since_reset) or exists (
-         select from walpost.checkpoint where slot = @slot and ({{stored.ForeignDeletion()}} = any (recent)
+         select from walpost.checkpoint where slot = @slot and (deletion_counted
              or {{stored.StatsPeriodContinues(period, counted_in)}} and total.rows - cleaned > deleted)) as by_others,
        (select coalesce(sum(deleted), 0) from (select distinct relid, deleted from counts) once
          where not exists (select from pg_partitioned_table where partdefid = relid)) > least(cleaned, since_reset) as outside_default,
@@ -59,15 +59,12 @@ update walpost.checkpoint set counted_in = {{stored.StatsPeriod({{if wal_file}}p
 -- statistics may hide deletions, so it sets deletes. As in save, a count from another timeline than the mark's is ignored.
 update walpost.checkpoint set deleted = @rows, counted_in = @period,
        deletes = deletes or not {{stored.StatsPeriodContinues(@period::text, counted_in)}} or @rows > coalesce(deleted, 0),
-       recent = array(select kept.entry from {{stored.Recent(recent)}} kept
-                       where not exists (select from {{stored.Recent(@newest::text[])}} newer where newer.row_table = kept.row_table)
-                         and kept.entry <> all ({{stored.CountedTables(recent)}})) || @counted::text[] || @newest::text[],
+       last_rows = last_rows || @newest::text::jsonb, counted_tables = @counted::bigint[],
        parts = @parts::jsonb, dropped = dropped or {{stored.PartitionsExcept(parts, @parts::jsonb)}} is not null,
        {{KeepOrigin()}}
  where slot = @slot and epoch = @epoch
    {{if wal_file}}and ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::integer = timeline{{end}}
-   and ((deleted, counted_in, parts) is distinct from (@rows, @period, @parts::jsonb) or @newest::text[] <> '{}'
-        or {{stored.CountedTables(recent)}} <> @counted::text[]);
+   and ((deleted, counted_in, parts, counted_tables) is distinct from (@rows, @period, @parts::jsonb, @counted::bigint[]) or @newest::text <> '{}');
 
 -- name: addPartitions
 -- addPartitions appends the partitions that the checkpoint lacks.
@@ -83,13 +80,12 @@ update walpost.gap set deletes = true where slot = @slot and closed_at is null a
 -- name: markForeignDeletion
 -- markForeignDeletion records that a deletion by others was counted. The column deletes cannot show that, because a reset of
 -- the statistics sets it too.
-update walpost.checkpoint set recent = recent || {{stored.ForeignDeletion()}},
-       {{KeepOrigin()}}
- where slot = @slot and epoch = @epoch and {{stored.ForeignDeletion()}} <> all (recent);
+update walpost.checkpoint set deletion_counted = true, {{KeepOrigin()}}
+ where slot = @slot and epoch = @epoch and not deletion_counted;
 
 -- name: readDeletionEvidence
 -- readDeletionEvidence returns the checkpoint's count.
-select deleted, counted_in, deletes, recent from walpost.checkpoint where slot = @slot;
+select deleted, counted_in, deletes, counted_tables from walpost.checkpoint where slot = @slot;
 
 -- name: listGonePartitions
 -- listGonePartitions returns the partitions of each open gap that were dropped, detached or given a new file. If a parent is

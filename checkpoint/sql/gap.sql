@@ -7,23 +7,24 @@ with updated as (
   -- The stream may skip to the end of a publication's gap, so lengthening must not move that end beyond the gap's backfill.
   update walpost.gap set
          to_lsn = case when reason = 'slot_moved' and to_lsn > @to::pg_lsn then to_lsn
-                       when reason = 'publication_changed' and @lengthened and {{stored.Backfilled(problem)}} then to_lsn
+                       when reason = 'publication_changed' and @lengthened and backfill_events is not null then to_lsn
                        when @to::pg_lsn <> '0/0' then @to::pg_lsn
                        when reason not in ('slot_missing', 'slot_lost') then to_lsn end,
-         detail = case when @lengthened and {{stored.OnlyFlag(recent)}} then detail else @detail end,
-         problem = case when reason = 'another_kafka' and detail <> @detail then ''
-                        -- Lengthening adds only the transactions for which a backfill has waited. Another change needs another backfill.
-                        when reason = 'publication_changed' and not @lengthened and @to::pg_lsn > to_lsn and {{stored.Backfilled(problem)}} then ''
-                        else problem end,
+         description = case when @lengthened and only_tables then description else @detail end,
+         kafka_before = nullif(@kafka_before, ''), kafka_after = nullif(@kafka_after, ''),
+         -- Lengthening adds only the transactions for which a backfill has waited. Another change needs another backfill.
+         ({{BackfillColumns()}}) = (select {{BackfillColumns()}} where (
+           reason = 'another_kafka' and (kafka_before, kafka_after) is distinct from (@kafka_before, @kafka_after)
+           or reason = 'publication_changed' and not @lengthened and @to::pg_lsn > to_lsn and backfill_events is not null) is not true),
          tables = tables || array(select t.entry from {{stored.Tables(@tables::text[])}} t where t.replaced and t.entry <> all (tables))
    where slot = @slot and closed_at is null and from_lsn = @from::pg_lsn and reason = @reason
      and (reason <> 'publication_changed' or (published_before is null) = (@published_before = '')
-          and (@lengthened or @only = {{stored.OnlyFlag(recent)}} and @partition = {{stored.PartitionFlag(recent)}}
+          and (@lengthened or @only = only_tables and @partition = only_partition
                               and (@published_before <> '' and not @only or tables @> @tables::text[])))
   returning id),
 evidence as (
   -- For a moved slot, the evidence of deletions comes from the column advanced. After a dump, only the partitions' names are valid.
-  select kept.recent, kept.deleted, kept.counted_in, c.deletes, c.dropped,
+  select kept.last_transactions, kept.last_rows, kept.counted_tables, kept.deleted, kept.counted_in, c.deletes, c.dropped,
          case when from_dump and kept.parts is not null then {{stored.PartitionNames(kept.parts)}} else kept.parts end as parts,
          case when not from_dump and age(c.xmin) <= age(c.published_before::xid) then c.published_before end as published_before,
          -- If Kafka has lost records, every table counts that was ever an outbox. Otherwise a table counts if it exists or was in
@@ -34,14 +35,16 @@ evidence as (
                        or {{stored.MarkHasTable(c.publication, t.oid)}})) as tables
     from walpost.checkpoint c,
          lateral (select coalesce(c.written_by::xid <> c.xmin, false) as from_dump) origin,
-         jsonb_populate_record(c, case when @reason = 'slot_moved' and not from_dump then nullif(to_jsonb(c) -> 'advanced', 'null') end) kept
+         jsonb_populate_record(c, case when @reason = 'slot_moved' and not from_dump then c.advanced end) kept
    where c.slot = @slot)
-insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, requested_at, published_before, recent, deleted, counted_in, deletes, parts, dropped, tables, offsets)
-select @slot, @from::pg_lsn, nullif(@to::pg_lsn, '0/0'), @reason, @detail, case when @requested then now() end,
+insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, kafka_before, kafka_after, only_tables, only_partition, new_tables, manual, requested_at,
+                         published_before, last_transactions, last_rows, counted_tables, deleted, counted_in, deletes, parts, dropped, tables, offsets)
+select @slot, @from::pg_lsn, nullif(@to::pg_lsn, '0/0'), @reason, @detail, nullif(@kafka_before, ''), nullif(@kafka_after, ''),
+       @only and @reason = 'publication_changed', @partition, @new_tables::boolean, @manual::boolean, case when @new_tables::boolean then now() end,
        -- The older of the two ids makes a backfill include rows that the stream would bring too, so that an aggregate's older
        -- events are published before those of the gap.
        case when @published_before <> '' then least(nullif(@published_before, '')::xid8, e.published_before) end,
-       coalesce(e.recent, '{}') || @flags::text[], e.deleted, coalesce(e.counted_in, ''), coalesce(e.deletes, false),
+       coalesce(e.last_transactions, '{}'), coalesce(e.last_rows, '{}'), e.counted_tables, e.deleted, coalesce(e.counted_in, ''), coalesce(e.deletes, false),
        case when @partition then {{stored.Partitions(select t.oid from {{stored.Tables(@tables::text[])}} t where t.entry <> (@tables::text[])[1])}}
             when @only then {{stored.Partitions(select t.oid from {{stored.Tables(@tables::text[])}} t)}} else e.parts end,
        coalesce(e.dropped, false), @tables::text[] || coalesce(e.tables, '{}'),
@@ -60,7 +63,7 @@ select @slot, @from::pg_lsn, nullif(@to::pg_lsn, '0/0'), @reason, @detail, case 
 -- begin. It withdraws the request of a running backfill, which does not know of them and must not close the gap.
 with lost as (select unnest(@topics::text[]) as topic, unnest(@partitions::integer[]) as partition, unnest(@offsets::bigint[]) as log_offset),
 listed as (
-  update walpost.gap set requested_at = null, problem = '',
+  update walpost.gap set requested_at = null, ({{BackfillColumns()}}) = (select {{BackfillColumns()}} where false),
          offsets = coalesce(offsets, '[]') || (select jsonb_agg(jsonb_build_object('Topic', topic, 'Number', partition, 'Offset', log_offset)) from lost)
    where slot = @slot and closed_at is null and reason = 'kafka_lost')
 update walpost.checkpoint_offset o set log_offset = least(o.log_offset, l.log_offset), older_offset = least(o.older_offset, l.log_offset),
@@ -69,22 +72,23 @@ update walpost.checkpoint_offset o set log_offset = least(o.log_offset, l.log_of
 
 -- name: insertClosedGap
 -- insertClosedGap records a range of events that an operator gives up.
-insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, published_before, tables, closed_at, closed_by, closed_because)
-select @slot, @from::pg_lsn, @to::pg_lsn, @reason, @detail, published_before, coalesce(tables, '{}'), now(), session_user, @because
+insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, published_before, tables, closed_at, closed_by, closed_as, closed_note)
+select @slot, @from::pg_lsn, @to::pg_lsn, @reason, @detail, published_before, coalesce(tables, '{}'), now(), session_user, 'given_up', @because
   from (select) one left join walpost.checkpoint on slot = @slot;
 
 -- name: closeGap
 -- closeGap closes one open gap. If it is the last one, and reported a deletion that voided the operator's declaration, the
 -- checkpoint forgets that deletion. Otherwise one erased row would void the declaration for ever.
 with renewed as (
-  update walpost.checkpoint set recent = array_remove(recent, {{stored.ForeignDeletion()}}),
-         {{KeepOrigin()}}
-   where slot = @slot and (select bool_and(id = @id and {{stored.VoidsDeclaration(problem)}}) from walpost.gap where slot = @slot and closed_at is null))
-update walpost.gap set closed_at = now(), closed_by = session_user, closed_because = @because where slot = @slot and id = @id and closed_at is null;
+  update walpost.checkpoint set deletion_counted = false, {{KeepOrigin()}}
+   where slot = @slot and (select bool_and(id = @id and backfill_outcome is not distinct from 'declaration_void') from walpost.gap where slot = @slot and closed_at is null))
+update walpost.gap set closed_at = now(), closed_by = session_user, closed_as = @as, closed_note = @note where slot = @slot and id = @id and closed_at is null;
 
 -- name: requestBackfill
 -- requestBackfill stores an operator's request for those of some gaps that the relay's tables can fill.
-update walpost.gap set requested_at = now(), problem = '', recent = {{stored.WithGapFlags(recent, @flags::text[])}}
+update walpost.gap set requested_at = now(), asked = true, ({{BackfillColumns()}}) = (select {{BackfillColumns()}} where false),
+       wanted_all = @all::boolean or wanted_all and @from::timestamptz is null,
+       wanted_from = case when not @all::boolean then coalesce(@from::timestamptz, wanted_from) end
  where slot = @slot and id = any (@ids::bigint[]) and closed_at is null and reason <> 'old_primary' and (reason <> 'table_unknown' or to_lsn is not null);
 
 -- name: requestAutomaticBackfill
@@ -97,25 +101,26 @@ update walpost.gap set rows_read = @rows where slot = @slot and closed_at is nul
 
 -- name: failBackfill
 -- failBackfill withdraws the request and stores why. A failed backfill is not repeated automatically, because the stream
--- waits for each attempt. An unproven gap has no request, and must still have the problem with which it was read.
+-- waits for each attempt. An unproven gap has no request, and must still have the backfill with which it was read.
 -- If the backfill has published, a publication's gap ends where the backfill did, as a closed one does.
-update walpost.gap g set requested_at = null, problem = @problem,
-       to_lsn = case when reason = 'publication_changed' and {{stored.Backfilled(@problem::text)}} then read.up_to::pg_lsn else to_lsn end
-  from unnest(@ids::bigint[], @unproven::text[], @ends::text[]) as read (id, unproven, up_to)
+update walpost.gap g set requested_at = null, backfill_at = clock_timestamp(), ({{BackfillColumns()}}) = (
+         select {{BackfillColumns()}} from jsonb_populate_record(null::walpost.gap, @backfill::text::jsonb)),
+       to_lsn = case when reason = 'publication_changed' and @published::boolean then read.up_to::pg_lsn else to_lsn end
+  from unnest(@ids::bigint[], @unproven::timestamptz[], @ends::text[]) as read (id, unproven, up_to)
  where slot = @slot and g.id = read.id and closed_at is null
-   and case when unproven = '' then requested_at is not null else requested_at is null and problem = unproven end;
+   and case when unproven is null then requested_at is not null else requested_at is null and unproven_to is not null and backfill_at = unproven end;
 
 -- name: splitGap
 -- splitGap records a gap for some tables of a gap that covers all, with the same range and evidence. Its reason is the only
 -- one that can be limited to tables. It also succeeds if that gap is open already.
 with whole as (
-  select * from walpost.gap where slot = @slot and id = @id and closed_at is null and published_before is not null and not {{stored.OnlyFlag(recent)}}),
+  select * from walpost.gap where slot = @slot and id = @id and closed_at is null and published_before is not null and not only_tables),
 part as (
-  insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, noted_at, problem, published_before, recent, deleted, counted_in, deletes,
-                           parts, dropped, tables, offsets)
-  select slot, from_lsn, to_lsn, 'publication_changed', @detail, noted_at, @problem, published_before, recent || @flags::text[], deleted, counted_in, deletes,
-         parts, dropped, @tables::text[], offsets
-    from whole
+  insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, noted_at, published_before, only_tables, new_tables, manual, asked, wanted_all, wanted_from,
+                           last_transactions, last_rows, counted_tables, deleted, counted_in, deletes, parts, dropped, tables, offsets, backfill_at, {{BackfillColumns()}})
+  select slot, from_lsn, to_lsn, 'publication_changed', @detail, noted_at, published_before, true, new_tables, manual, asked, wanted_all, wanted_from,
+         last_transactions, last_rows, counted_tables, deleted, counted_in, deletes, parts, dropped, @tables::text[], offsets, clock_timestamp(), failed.*
+    from whole, (select {{BackfillColumns()}} from jsonb_populate_record(null::walpost.gap, @backfill::text::jsonb)) failed
    where not exists (select from walpost.gap g where g.slot = @slot and g.closed_at is null and g.id <> @id
                         and g.published_before = whole.published_before and g.tables = @tables::text[]))
 select exists (select from whole);
@@ -126,28 +131,30 @@ select exists (select from whole);
 -- is closed in the same statement, or it would keep cleanup from its rows for ever. An unproven gap has no request, and must
 -- be as it was read.
 with closed as (
-  update walpost.gap g set closed_at = now(), closed_by = session_user, closed_because = @because, to_lsn = @end::pg_lsn
-    from unnest(@ids::bigint[], @losses::integer[], @unproven::text[]) as read (id, losses, unproven)
+  update walpost.gap g set closed_at = now(), closed_by = session_user, closed_as = @as, closed_note = @note, to_lsn = @end::pg_lsn,
+         backfill_at = case when @as = 'confirmed' then backfill_at else clock_timestamp() end,
+         ({{BackfillColumns()}}) = (select {{BackfillColumns()}} from jsonb_populate_record(g, @backfill::text::jsonb))
+    from unnest(@ids::bigint[], @losses::integer[], @unproven::timestamptz[]) as read (id, losses, unproven)
    where slot = @slot and closed_at is null and g.id = read.id
-     and case when unproven = '' then requested_at is not null
-              else requested_at is null and problem = unproven and (reason = 'publication_changed' or to_lsn <= @end::pg_lsn) end
+     and case when unproven is null then requested_at is not null
+              else requested_at is null and unproven_to is not null and backfill_at = unproven and (reason = 'publication_changed' or to_lsn <= @end::pg_lsn) end
      and (reason <> 'kafka_lost' or jsonb_array_length(coalesce(offsets, '[]')) = read.losses)
      and (reason not in ('slot_missing', 'slot_lost') or coalesce(to_lsn <= @end::pg_lsn, @end::pg_lsn = '0/0'))
   returning g.id, g.noted_at, g.from_lsn, g.reason),
 originals as (
-  update walpost.gap g set closed_at = now(), closed_by = session_user, closed_because = 'filled by slot ' || @slot
+  update walpost.gap g set closed_at = now(), closed_by = session_user, closed_as = 'other_slot', closed_note = 'filled by slot ' || @slot
     from closed, walpost.checkpoint c
    where g.slot <> @slot and g.closed_at is null and (g.noted_at, g.from_lsn, g.reason) = (closed.noted_at, closed.from_lsn, closed.reason)
      and c.slot = g.slot and c.publication = '')
 select id from closed order by id;
 
 -- name: listOpenGaps
--- listOpenGaps returns the open gaps, with what the catalog shows of their tables in the same snapshot. It reads the columns
--- that version 1 of the schema may lack through to_jsonb.
-select id, slot, from_lsn::text as from, coalesce(to_lsn, '0/0')::text as to, reason, detail, coalesce(published_before::text, '') as published_before,
-       noted_at, requested_at is not null as requested, problem, recent, tables as entries,
-       coalesce((j ->> 'rows_read')::bigint, 0) as read, (j ->> 'deleted')::bigint as deleted, coalesce(j ->> 'counted_in', '') as counted_in,
-       coalesce((j ->> 'deletes')::boolean, true) as deletes, coalesce((j ->> 'dropped')::boolean, true) as partitions_dropped,
+-- listOpenGaps returns the open gaps, with what the catalog shows of their tables in the same snapshot.
+select id, slot, from_lsn::text as from, coalesce(to_lsn, '0/0')::text as to, reason, description as detail, coalesce(published_before::text, '') as published_before,
+       noted_at, requested_at is not null as requested, tables as entries, rows_read as read, deleted, counted_in, deletes, dropped as partitions_dropped,
+       coalesce(kafka_before, '') as kafka_before, coalesce(kafka_after, '') as kafka_after, last_transactions, last_rows, counted_tables,
+       only_tables as only, only_partition as of_partition, new_tables, manual, asked, wanted_all, wanted_from, backfill_at,
+       backfill_outcome, backfill_events, backfill_rows, backfill_from, backfill_error, coalesce(unproven_to, '0/0')::text as unproven_to,
        -- The partitions that were first written after the gap was recorded count too: a backfill may repeat all their records.
        coalesce(g.offsets, '[]') || coalesce((
          select jsonb_agg(jsonb_build_object('Topic', topic, 'Number', partition, 'Offset', coalesce(first_offset, older_offset, log_offset)))
@@ -181,13 +188,12 @@ select id, slot, from_lsn::text as from, coalesce(to_lsn, '0/0')::text as to, re
                       select array(select attname from pg_attribute where attrelid = t.oid and attnum > 0 and not attisdropped order by attname)
                         from {{stored.Tables(g.tables)}} t where t.oid <> 0)
               order by c.oid) as others
-  from walpost.gap g, to_jsonb(g) j where slot = @slot and closed_at is null order by id;
+  from walpost.gap g where slot = @slot and closed_at is null order by id;
 
 -- name: findGaps
 -- findGaps returns the open and closed gaps with a reason that meet those of three conditions that are not null.
 select from_lsn::text as from, coalesce(to_lsn, '0/0')::text as to, reason, coalesce(published_before::text, '') as published_before,
-       array(select t.entry from {{stored.Tables(tables)}} t where not t.replaced) as tables, {{stored.OnlyFlag(recent)}} as only,
-       {{stored.PartitionFlag(recent)}} as of_partition
+       array(select t.entry from {{stored.Tables(tables)}} t where not t.replaced) as tables, only_tables as only, only_partition as of_partition
   from walpost.gap
  where slot = @slot and reason = @reason
    and (@begins_at::pg_lsn is null or from_lsn = @begins_at::pg_lsn)
@@ -196,21 +202,22 @@ select from_lsn::text as from, coalesce(to_lsn, '0/0')::text as to, reason, coal
 
 -- name: readGapEvidence
 -- readGapEvidence returns the parts of the checkpoint that a new gap would get, and that loadCheckpoint does not return.
-select recent, coalesce(written_by::xid <> checkpoint.xmin, false) as copied from walpost.checkpoint where slot = @slot;
+select last_transactions, last_rows, coalesce(written_by::xid <> checkpoint.xmin, false) as copied from walpost.checkpoint where slot = @slot;
 
 -- name: listGivenUpGaps
 -- listGivenUpGaps returns the gaps that operators have given up since a time.
-select id, noted_at as noted, coalesce(closed_by, '') as by, {{stored.GivenUpReason(closed_because)}} as reason
-  from walpost.gap where slot = @slot and closed_at >= @since and {{stored.GivenUp(closed_because)}} order by id;
+select id, noted_at as noted, coalesce(closed_by, '') as by, coalesce(closed_note, '') as reason
+  from walpost.gap where slot = @slot and closed_at >= @since and closed_as = 'given_up' order by id;
 
 -- name: listBackfills
 -- listBackfills returns the period of each backfill that has published, whether or not it closed its gap.
 select noted_at as noted, coalesce(requested_at, noted_at) as from, coalesce(closed_at, now()) as to
-  from walpost.gap where slot = @slot and ({{stored.Backfilled(closed_because)}} or {{stored.Backfilled(problem)}}) order by id;
+  from walpost.gap where slot = @slot and backfill_events is not null order by id;
 
 -- name: readLastClosing
--- readLastClosing returns closed_because of the gap that was closed last.
-select closed_because from walpost.gap where slot = @slot and closed_at is not null order by closed_at desc limit 1;
+-- readLastClosing returns how the last gap was closed.
+select coalesce(closed_as, '') as closed_as, coalesce(closed_note, '') as closed_note, backfill_events, backfill_from
+  from walpost.gap where slot = @slot and closed_at is not null order by closed_at desc limit 1;
 
 -- name: readUndelivered
 -- readUndelivered returns the newest quarantined events from a position on, and the end of these and of the open gaps.

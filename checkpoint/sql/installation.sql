@@ -22,7 +22,7 @@ update walpost.checkpoint set in_doubt = '', {{KeepOrigin()}}
 -- for its own topics. resolved_by stays null, because no operator has decided on these events.
 with forgotten as (delete from walpost.checkpoint_offset where slot = @slot),
 closed as (
-  update walpost.gap set closed_at = now(), closed_by = session_user, closed_because = 'it is of the database that this is a copy of'
+  update walpost.gap set closed_at = now(), closed_by = session_user, closed_as = 'other_database'
    where slot = @slot and closed_at is null),
 discarded as (
   update walpost.quarantine set commit_lsn = '0/0', ordinal = id, retry_at = null,
@@ -82,9 +82,9 @@ select coalesce(sum(events), 0)::bigint as events, coalesce(sum(events) filter (
   from walpost.kafka_only where slot = @slot and closed_at is null;
 
 -- name: listKafkaOnly
--- listKafkaOnly returns the open entries. Version 1 of the schema may lack the column "version".
+-- listKafkaOnly returns the open entries.
 select topic, partition, log_offset as offset, events, event_id, key, record_time as time,
-       coalesce((to_jsonb(k) ->> 'version')::bigint, 0) as version, uncertain, noted_at
+       coalesce(version, 0) as version, uncertain, noted_at
   from walpost.kafka_only k where slot = @slot and closed_at is null order by topic, partition, log_offset;
 
 -- name: closeKafkaOnly

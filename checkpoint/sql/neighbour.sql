@@ -118,7 +118,7 @@ select c.slot, c.lsn::text from walpost.checkpoint c join walpost.checkpoint our
    and c.kafka_cluster = ours.kafka_cluster and c.kafka_cluster <> '' and (c.topic[1] = ours.topic[1]) is not false
    and exists (select from {{stored.Tables(c.tables)}} t join {{stored.Tables(ours.tables)}} o on t.oid = o.oid)
    and exists (select from walpost.gap g
-                where g.slot = c.slot and g.reason = 'slot_missing' and g.from_lsn <= @from::pg_lsn and {{stored.Backfilled(g.closed_because)}})
+                where g.slot = c.slot and g.reason = 'slot_missing' and g.from_lsn <= @from::pg_lsn and {{Filled()}})
    and not exists (select from walpost.gap g
-                    where g.slot = c.slot and (g.to_lsn is null or g.to_lsn > @from::pg_lsn) and ({{stored.Backfilled(g.closed_because)}}) is not true)
+                    where g.slot = c.slot and (g.to_lsn is null or g.to_lsn > @from::pg_lsn) and ({{Filled()}}) is not true)
  order by c.lsn desc limit 1;

@@ -10,15 +10,15 @@ with claim as (select slot from walpost.checkpoint where slot = @slot and epoch 
 given as (
   select generate_series(1, cardinality(@state::text[])) as n, unnest(@state::text[]) as state,
          unnest(@commit_lsn::text[])::pg_lsn as commit_lsn, unnest(@ordinal::bigint[]) as ordinal, unnest(@digest::text[])::uuid as digest,
-         unnest(@reason::text[]) as reason, unnest(@detail::text[]) as detail, unnest(@event_id::text[]) as event_id,
+         unnest(@reason::text[]) as reason, unnest(@refusal::text[])::jsonb as refusal, unnest(@event_id::text[]) as event_id,
          unnest(@source_table::text[]) as source_table, unnest(@topic::text[]) as topic, unnest(@partition::integer[]) as partition,
          unnest(@key::bytea[]) as key, unnest(@value::bytea[]) as value, unnest(@is_row::boolean[]) as is_row, unnest(@headers::text[])::jsonb as headers,
          unnest(@record_time::timestamptz[]) as record_time, unnest(@retry_at::timestamptz[]) as retry_at, unnest(@committed_at::timestamptz[]) as committed_at,
          unnest(@value_bytes::integer[]) as value_bytes, unnest(@value_sha256::bytea[]) as value_sha256),
 inserted as (
-  insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key,
+  insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key,
                                   is_row, headers, record_time, retry_at, committed_at, value_bytes, value_sha256, value)
-  select slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key,
+  select slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key,
          is_row, headers, record_time, retry_at, committed_at, value_bytes, value_sha256,
          coalesce(value{{if pieces}}, (select string_agg(data, '' order by number) from walpost.quarantine_part
                                         where slot = @slot and commit_lsn = '0/0' and ordinal = -g.n){{end}})
@@ -36,7 +36,7 @@ with claim as (select slot from walpost.checkpoint where slot = @slot and epoch 
 given as (
   select generate_series(1, cardinality(@state::text[])) as n, unnest(@there::bigint[]) as there, unnest(@state::text[]) as state,
          unnest(@commit_lsn::text[])::pg_lsn as commit_lsn, unnest(@ordinal::bigint[]) as ordinal, unnest(@digest::text[])::uuid as digest,
-         unnest(@reason::text[]) as reason, unnest(@detail::text[]) as detail, unnest(@event_id::text[]) as event_id,
+         unnest(@reason::text[]) as reason, unnest(@refusal::text[])::jsonb as refusal, unnest(@event_id::text[]) as event_id,
          unnest(@source_table::text[]) as source_table, unnest(@topic::text[]) as topic, unnest(@partition::integer[]) as partition,
          unnest(@key::bytea[]) as key, unnest(@value::bytea[]) as value, unnest(@is_row::boolean[]) as is_row, unnest(@headers::text[])::jsonb as headers,
          unnest(@record_time::timestamptz[]) as record_time, unnest(@retry_at::timestamptz[]) as retry_at, unnest(@committed_at::timestamptz[]) as committed_at,
@@ -69,7 +69,7 @@ moves as (
    where id not in (select id from placed) group by id),
 -- The lock guarantees the collision.
 moved as materialized (
-  select q.id, coalesce(q.number, q.id) as number, moves.n, q.state, q.commit_lsn, q.ordinal, q.digest, q.reason, q.detail, q.event_id, q.source_table,
+  select q.id, coalesce(q.number, q.id) as number, moves.n, q.state, q.commit_lsn, q.ordinal, q.digest, q.reason, q.refusal, q.obstacle, q.event_id, q.source_table,
          q.topic, q.partition, q.is_row, q.headers, q.record_time
     from claim, moves, walpost.quarantine q where q.slot = claim.slot and q.id = moves.id for update of q),
 changed as (select id, commit_lsn, ordinal, digest from placed union all select id, commit_lsn, ordinal, digest from moved),
@@ -81,9 +81,9 @@ added as (
      and not (commit_lsn = '0/0' and there in (select id from walpost.quarantine where slot = @slot and state = 'discarded'))
    group by commit_lsn, ordinal, digest),
 inserted as (
-  insert into walpost.quarantine (slot, number, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key,
+  insert into walpost.quarantine (slot, number, state, commit_lsn, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, key,
                                   is_row, headers, record_time, retry_at, committed_at, value_bytes, value_sha256, value)
-  select slot, number, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key,
+  select slot, number, state, commit_lsn, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, key,
          is_row, headers, record_time, retry_at, committed_at, value_bytes, value_sha256,
          coalesce(value{{if pieces}}, (select string_agg(data, '' order by number) from walpost.quarantine_part
                                         where slot = @slot and commit_lsn = '0/0' and ordinal = -g.n){{end}})
@@ -97,9 +97,9 @@ select count(*) from claim;
 -- insertReplacedEvent recreates the entry of a replaced and published event that the database has lost.
 with claim as (select slot from walpost.checkpoint where slot = @slot and epoch = @epoch for share),
 inserted as (
-  insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row,
+  insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row,
                                   headers, record_time, committed_at, resolved_at, resolved_by, resolved_because)
-  select slot, 'published', @commit_lsn::text::pg_lsn, @ordinal::bigint, @digest::text::uuid, '', '', @event_id::text, @source_table::text, @topic::text,
+  select slot, 'published', @commit_lsn::text::pg_lsn, @ordinal::bigint, @digest::text::uuid, '', null, @event_id::text, @source_table::text, @topic::text,
          @partition::integer, @key::bytea, @value::bytea, false, @headers::text::jsonb, @record_time::timestamptz, @committed_at::timestamptz,
          now(), session_user, 'found in Kafka'
     from claim
@@ -108,14 +108,14 @@ select count(*) from claim;
 
 -- name: readEventByNumber
 -- readEventByNumber returns an event in any state.
-select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, is_row, headers,
+select id, number, state, commit_lsn::text, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, key, is_row, headers,
        record_time, committed_at, noted_at, attempts, retry_at, coalesce(length(value), value_bytes, 0) as bytes, value_sha256, value
   from walpost.quarantine where slot = @slot and coalesce(number, id) = @number;
 
 -- name: readOpenEvents
 -- readOpenEvents returns the open events among @ids, without the values that are longer than @longest.
 -- The "|| ''" keeps the server to the primary key. Without statistics, it would also read the slot's entries in another index.
-select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, is_row, headers,
+select id, number, state, commit_lsn::text, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, key, is_row, headers,
        record_time, committed_at, noted_at, attempts, retry_at, coalesce(length(value), value_bytes, 0) as bytes, value_sha256,
        case when length(value) <= @longest::integer then value end as value
   from walpost.quarantine where slot || '' = @slot and id = any (@ids) and state in ('refused', 'behind', 'topic') order by id;
@@ -123,7 +123,7 @@ select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, eve
 -- name: readAlteredEvent
 -- readAlteredEvent returns a resolved event whose payload may differ from its row's: a published replacement, a discarded one, or a
 -- discarded row that yielded no record.
-select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, is_row, headers,
+select id, number, state, commit_lsn::text, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, key, is_row, headers,
        record_time, committed_at, noted_at, attempts, retry_at, coalesce(length(value), value_bytes, 0) as bytes, value_sha256, value
   from walpost.quarantine
  where slot = @slot and id = @id
@@ -132,13 +132,13 @@ select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, eve
 
 -- name: listOpenEvents
 -- listOpenEvents returns the oldest open events. Like the other lists, it leaves out the values, which can be megabytes long.
-select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, is_row, headers,
+select id, number, state, commit_lsn::text, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, key, is_row, headers,
        record_time, committed_at, noted_at, attempts, retry_at, coalesce(length(value), value_bytes, 0) as bytes, value_sha256, null::bytea as value
   from walpost.quarantine where slot = @slot and state in ('refused', 'behind', 'topic') order by id limit @limit;
 
 -- name: findBlockingEvent
 -- findBlockingEvent returns the oldest open event before @before that blocks a key or its whole topic.
-select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, is_row, headers,
+select id, number, state, commit_lsn::text, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, key, is_row, headers,
        record_time, committed_at, noted_at, attempts, retry_at, coalesce(length(value), value_bytes, 0) as bytes, value_sha256, null::bytea as value
   from walpost.quarantine
  where slot = @slot and topic = @topic and topic <> '' and state in ('refused', 'behind', 'topic')
@@ -147,7 +147,7 @@ select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, eve
 
 -- name: listSelectedEvents
 -- listSelectedEvents returns the events of a Selection.
-select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, is_row, headers,
+select id, number, state, commit_lsn::text, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, key, is_row, headers,
        record_time, committed_at, noted_at, attempts, retry_at, coalesce(length(value), value_bytes, 0) as bytes, value_sha256, null::bytea as value
   from walpost.quarantine
  where slot = @slot and state in ('refused', 'topic') and id > @after and (@numbers::bigint[] is null or coalesce(number, id) = any (@numbers))
@@ -157,7 +157,7 @@ select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, eve
 -- name: listSelectedAndBlockedEvents
 -- listSelectedAndBlockedEvents returns the events of a Selection and those that they block. Without numbers and a reason, that is every
 -- open event, including one whose blocker has been published.
-select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, is_row, headers,
+select id, number, state, commit_lsn::text, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, key, is_row, headers,
        record_time, committed_at, noted_at, attempts, retry_at, coalesce(length(value), value_bytes, 0) as bytes, value_sha256, null::bytea as value
   from walpost.quarantine q
  where slot = @slot and state in ('refused', 'behind', 'topic') and id > @after and (@topic::text is null or topic = @topic)
@@ -172,7 +172,7 @@ select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, eve
 
 -- name: findEvents
 -- findEvents returns the events with one of @event_ids or @keys, except those that were published without an operator's decision.
-select id, number, state, commit_lsn::text, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, is_row, headers,
+select id, number, state, commit_lsn::text, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, key, is_row, headers,
        record_time, committed_at, noted_at, attempts, retry_at, coalesce(length(value), value_bytes, 0) as bytes, value_sha256, null::bytea as value
   from walpost.quarantine
  where slot = @slot and (event_id = any (@event_ids::text[]) or key = any (@keys::bytea[])) and (state <> 'published' or resolved_by is not null)

@@ -7,12 +7,12 @@ with claim as (
    where slot = @slot and epoch = @epoch returning slot),
 given as (
   select generate_series(1, cardinality(@ids::bigint[])) as n, unnest(@ids::bigint[]) as id, unnest(@state::text[]) as state,
-         unnest(@reason::text[]) as reason, unnest(@detail::text[]) as detail, unnest(@retry_at::timestamptz[]) as retry_at,
+         unnest(@reason::text[]) as reason, unnest(@refusal::text[])::jsonb as refusal, unnest(@retry_at::timestamptz[]) as retry_at,
          unnest(@topic::text[]) as topic, unnest(@partition::integer[]) as partition, unnest(@key::bytea[]) as key, unnest(@value::bytea[]) as value,
          unnest(@is_row::boolean[]) as is_row, unnest(@headers::text[]) as headers, unnest(@record_time::timestamptz[]) as record_time),
 refused as (
   update walpost.quarantine q set state = g.state, retry_at = g.retry_at, attempts = q.attempts + 1,
-         reason = g.reason, detail = g.detail, topic = g.topic, partition = g.partition, key = g.key, is_row = g.is_row,
+         reason = g.reason, refusal = g.refusal, obstacle = null, topic = g.topic, partition = g.partition, key = g.key, is_row = g.is_row,
          value = case when q.is_row and not g.is_row
                       then coalesce(g.value{{if pieces}}, (select string_agg(data, '' order by number) from walpost.quarantine_part
                                                             where slot = @slot and commit_lsn = '0/0' and ordinal = -g.n){{end}})
@@ -46,11 +46,11 @@ events as (
 ordered as (select id, topic, key, current_n, row_number() over (partition by topic, key order by place, id) as n from events),
 moves as (select id, n, bool_or(n <> current_n) over (partition by topic, key order by n) as needed from ordered),
 moved as materialized (
-  select q.id, moves.n, q.slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time
+  select q.id, moves.n, q.slot, state, commit_lsn, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, is_row, headers, record_time
     from claim, moves, walpost.quarantine q where q.slot = claim.slot and q.id = moves.id and moves.needed for update of q),
 collided as (
-  insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-  select slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time from moved order by n, id
+  insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, is_row, headers, record_time)
+  select slot, state, commit_lsn, ordinal, digest, reason, refusal, obstacle, event_id, source_table, topic, partition, is_row, headers, record_time from moved order by n, id
   on conflict (slot, commit_lsn, ordinal, digest) do update set id = default, number = coalesce(quarantine.number, quarantine.id))
 select count(*) from claim;
 
@@ -58,7 +58,7 @@ select count(*) from claim;
 -- setTopicReason replaces the reason of the events that wait for a topic.
 with claim as (select slot from walpost.checkpoint where slot = @slot and epoch = @epoch for share),
 changed as (
-  update walpost.quarantine q set reason = @reason, detail = @detail from claim
+  update walpost.quarantine q set reason = @reason, refusal = @refusal::text::jsonb, obstacle = null from claim
    where q.slot = claim.slot and q.topic = @topic and q.state = 'topic' and q.reason <> @reason)
 select count(*) from claim;
 
@@ -130,6 +130,6 @@ select count(*) from claim;
 -- refuseMissingRows marks events whose referenced values are not in the outbox.
 with claim as (select slot from walpost.checkpoint where slot = @slot and epoch = @epoch for share),
 refused as (
-  update walpost.quarantine q set state = 'refused', reason = 'row_missing', detail = @detail, retry_at = null from claim
+  update walpost.quarantine q set state = 'refused', reason = 'row_missing', refusal = @refusal::text::jsonb, obstacle = null, retry_at = null from claim
    where q.slot = claim.slot and q.id = any (@ids))
 select count(*) from claim;

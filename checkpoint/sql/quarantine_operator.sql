@@ -64,7 +64,8 @@ with selected as materialized (
 -- its key may still await a decision.
 revived as (
   update walpost.quarantine set state = case when reason = 'newer_in_kafka' then 'behind' else 'refused' end,
-         reason = case when reason = 'newer_in_kafka' then '' else reason end, detail = case when reason = 'newer_in_kafka' then '' else detail end,
+         reason = case when reason = 'newer_in_kafka' then '' else reason end,
+         (refusal, obstacle) = (select refusal, obstacle where reason <> 'newer_in_kafka'),
          retry_at = case when reason <> 'newer_in_kafka' then 'epoch'::timestamptz end, resolved_at = null, resolved_by = session_user,
          resolved_because = case when state = 'discarded' then 'it was discarded before: ' || coalesce(resolved_because, '') else 'it may have been discarded before' end,
          headers = headers || jsonb_build_array(jsonb_build_object(
@@ -97,8 +98,9 @@ update walpost.quarantine q set topic = g.topic, partition = g.partition, key = 
        value = case when g.new_value then g.value else q.value end,
        value_bytes = case when not g.new_value then q.value_bytes end, value_sha256 = case when not g.new_value then q.value_sha256 end,
        reason = case when q.reason = 'newer_in_kafka' then '' else q.reason end,
-       (state, detail, retry_at) = (
-         select case when blocked then 'behind' else 'refused' end, case when blocked then '' else q.detail end, case when not blocked then 'epoch'::timestamptz end
+       (state, refusal, obstacle, retry_at) = (
+         select case when blocked then 'behind' else 'refused' end, case when not blocked then q.refusal end, case when not blocked then q.obstacle end,
+                case when not blocked then 'epoch'::timestamptz end
            from (select q.reason = 'newer_in_kafka' or g.new_value and not q.is_row and exists (
                           select from walpost.quarantine o where o.slot = q.slot and o.topic = g.topic and o.state = 'refused'
                              and coalesce(sha256(o.key), '') = coalesce(sha256(g.key), '') and o.id < q.id)) w (blocked)),
@@ -122,9 +124,9 @@ select coalesce(min(known.number), 0)
 -- name: readOutcome
 -- readOutcome counts the events among @numbers that are not published, by what has become of them.
 select count(*) filter (where releasing or due) as waiting, count(*) filter (where not releasing and not due) as refused,
-       count(*) filter (where not releasing and not due and {{stored.NotTried(detail)}}) as untried,
-       count(*) filter (where not releasing and not due and detail = '') as behind,
+       count(*) filter (where not releasing and not due and obstacle is not null) as untried,
+       count(*) filter (where not releasing and not due and refusal is null and obstacle is null) as behind,
        (select count(*) from walpost.quarantine where slot = @slot and coalesce(number, id) = any (@numbers) and state = 'discarded') as discarded,
-       coalesce(min(detail) filter (where not releasing and {{stored.NotTried(detail)}}), min(detail) filter (where not releasing and detail <> ''), '') as detail
-  from (select detail, coalesce(retry_at <= now(), false) as due, id in (select unnest(releasing) from walpost.checkpoint where slot = @slot) as releasing
+       coalesce(min(obstacle::text) filter (where not releasing), min(refusal::text) filter (where not releasing))::jsonb as latest
+  from (select refusal, obstacle, coalesce(retry_at <= now(), false) as due, id in (select unnest(releasing) from walpost.checkpoint where slot = @slot) as releasing
           from walpost.quarantine where slot = @slot and coalesce(number, id) = any (@numbers) and state in ('refused', 'behind', 'topic')) open_events;

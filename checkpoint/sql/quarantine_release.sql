@@ -42,7 +42,7 @@ sizes (n, bytes) as (
     from sizes, oldest where n < least(cardinality(ids), @limit) and bytes < @bytes),
 marked as (
   update walpost.checkpoint set releasing = (select ids[1:(select max(n) from sizes where n <= 1 or bytes <= @bytes)] from oldest),
-         {{if exact}}exact_lsn = null,{{end}} {{KeepOrigin()}}
+         exact_lsn = null, {{KeepOrigin()}}
    where slot = @slot and epoch = @epoch
      -- Any role can take an advisory lock, so one that cannot change the quarantine is ignored.
      and (pg_try_advisory_xact_lock(hashtextextended(@lock::text, 0)) or not exists (
@@ -138,7 +138,8 @@ with claim as (
    where slot = @slot and epoch = @epoch returning slot)
 update walpost.quarantine q set attempts = attempts + 1,
        state = case when id = @head then 'refused' else state end, reason = case when id = @head then 'partition_unavailable' else reason end,
-       detail = case when id = @head then @why when state = 'behind' then detail else {{stored.WithNotTried(detail, @why)}} end,
+       refusal = case when id = @head then @why::text::jsonb else refusal end,
+       obstacle = case when id = @head then null when state = 'behind' then obstacle else @why::text::jsonb end,
        retry_at = case when state <> 'behind' and reason <> 'partition_unavailable'
                        then now() + 5 * least(2 ^ (least(attempts, 9) - 1), 12) * interval '1 second' end
   from claim

@@ -110,7 +110,7 @@ refused as materialized (
   select topic, coalesce(sha256(key), '') as hash, min(id) as first from walpost.quarantine
    where slot = @slot and state = 'refused' and reason not in ('', 'partition_unavailable') group by 1, 2 having not bool_or(reason = 'newer_in_kafka')),
 marked as (
-  update walpost.quarantine q set state = 'refused', reason = 'newer_in_kafka', detail = @detail, retry_at = null
+  update walpost.quarantine q set state = 'refused', reason = 'newer_in_kafka', refusal = @refusal::text::jsonb, obstacle = null, retry_at = null
     from claim, refused r, unnest(@ids::bigint[], @newer::timestamptz[]) as g (id, newer)
    where q.slot = claim.slot and q.id = any (@ids) and q.id = g.id and q.state in ('refused', 'behind')
      and q.topic = r.topic and coalesce(sha256(q.key), '') = r.hash and q.id >= r.first

@@ -8,7 +8,7 @@ select state = 'behind' or reason = '' as blocked, coalesce(listed_reason, '') a
        min(noted_at) as oldest, min(record_time) as first, max(partition) as partition, bool_or(state = 'topic') as whole_topic,
        coalesce(max(coalesce(length(value), value_bytes, 0) + coalesce(length(key), 0) + length(headers::text)) filter (where state = 'refused'), 0) as largest,
        bool_or(record_time > noted_at - interval '1 minute') as future,
-       coalesce(min(detail) filter (where {{stored.NotTried(detail)}}), min(nullif(detail, '')), '') as detail,
+       min(refusal::text)::jsonb as refusal, min(obstacle::text)::jsonb as obstacle,
        coalesce(min(case when retry_at is not null then greatest(retry_at, now()) end), '0001-01-01 00:00+00') as retry_at,
        coalesce(sum(coalesce(length(value), value_bytes, 0)), 0) as bytes,
        bool_and(source_table = '' and event_id = '' and not is_row) as unasked, count(*) filter (where source_table = '') as messages,

@@ -55,22 +55,22 @@ delete from walpost.hold where id = @id;
 -- Kafka cluster and no operator has dropped its slot. While a relay checks whether its slot was advanced, only what it had
 -- published before counts.
 select c.slot, coalesce(case when age(c.xmin) <= age(known.before::xid) then known.before::text end, '') as published_before, c.publication,
-       known.recent, array(select t.oid from {{stored.Tables(c.tables)}} t where t.oid is not null) as oids,
+       known.last_transactions, array(select t.oid from {{stored.Tables(c.tables)}} t where t.oid is not null) as oids,
        c.slot = @slot or c.snapshot = 'begun' and c.tables = '{}' as of_all_tables, c.lsn > '0/0' as began, c.snapshot, c.in_doubt, no_slot,
        no_slot and c.snapshot <> 'begun'
          and (c.publication = '' or c.kafka_cluster is not distinct from (select kafka_cluster from walpost.checkpoint where slot = @slot)) as gone
   from walpost.checkpoint c,
        lateral (select c.slot <> @slot and not exists (select from pg_replication_slots s where s.slot_name = c.slot) as no_slot,
-                       case when (to_jsonb(c) ->> 'written_by')::xid8::xid = c.xmin then to_jsonb(c) ->> 'advanced' end::jsonb as advance) facts,
-       lateral (select c.published_before as before, c.recent where advance is null
+                       case when c.written_by::xid = c.xmin then c.advanced end as advance) facts,
+       lateral (select c.published_before as before, c.last_transactions where advance is null
                 union all
-                select nullif(advance ->> 'PublishedBefore', '')::xid8, r.recent from jsonb_to_record(advance) r (recent text[]) where advance is not null) known
+                select nullif(advance ->> 'PublishedBefore', '')::xid8, advance -> 'last_transactions' where advance is not null) known
  order by c.slot <> @slot, c.slot;
 
 -- name: listGapsOfTable
 -- listGapsOfTable returns the open gaps of all slots that list a table, or list none.
-select id, slot, coalesce(published_before::text, '') as published_before, {{stored.LastTransaction(recent, @table)}} as last,
-       {{stored.PartitionFlag(recent)}} as of_partition, case when {{stored.PartitionFlag(recent)}} then tables end as entries
+select id, slot, coalesce(published_before::text, '') as published_before, last_transactions,
+       only_partition as of_partition, case when only_partition then tables end as entries
   from walpost.gap g
  where closed_at is null and (tables = '{}' or exists (select from {{stored.Tables(g.tables)}} t where t.oid::text = @oid or t.name = @table))
  order by id;
@@ -79,11 +79,10 @@ select id, slot, coalesce(published_before::text, '') as published_before, {{sto
 -- countAsForeignDeletions makes rows that cleanup deletes count, for one slot and its open gaps, as deleted by another program.
 -- deletes keeps that doubt after a reset of the statistics.
 with relay as (
-  update walpost.checkpoint set deleted = coalesce(deleted, 0) - @rows, deletes = true,
-         recent = array_remove(recent, {{stored.ForeignDeletion()}}) || {{stored.ForeignDeletion()}},
+  update walpost.checkpoint set deleted = coalesce(deleted, 0) - @rows, counted_tables = null, deletes = true, deletion_counted = true,
          written_by = case when written_by::xid = checkpoint.xmin then pg_current_xact_id() else written_by end
    where slot = @slot)
-update walpost.gap set deleted = coalesce(deleted, 0) - @rows, deletes = true where slot = @slot and closed_at is null;
+update walpost.gap set deleted = coalesce(deleted, 0) - @rows, counted_tables = null, deletes = true where slot = @slot and closed_at is null;
 
 -- name: findSlowestReader
 -- findSlowestReader returns the logical slot of another tool that lags the most.

@@ -1,8 +1,8 @@
 -- name: readSchema
 -- readSchema returns the version of the tables and what the role may do with them. It needs no privilege. Where no
--- version is stored, one column tells 1 from 2: if version 2 with a dropped table passed for version 1, a relay would
--- recreate the table and hide that its rows are lost.
-select coalesce(v.stored, case when exists (select from pg_attribute where attrelid = c.oid and attname = 'releasing') then 2 else 1 end) as version,
+-- version is stored, as after a dump without comments, the columns tell it.
+select coalesce(v.stored, (select case when bool_or(attname = 'last_rows') then 5 when bool_or(attname = 'releasing') then 2 else 1 end
+                             from pg_attribute where attrelid = c.oid)) as version,
        v.stored is not null as stored,
        pg_has_role(relowner, 'usage') and has_schema_privilege(n.oid, 'create') and not pg_is_in_recovery() as owned,
        has_schema_privilege(n.oid, 'usage') as visible
@@ -13,6 +13,38 @@ select coalesce(v.stored, case when exists (select from pg_attribute where attre
 -- name: schemaIncomplete
 -- schemaIncomplete reports whether something that the relay needs is missing from the schema.
 select not {{Current()}};
+
+-- name: awaitConversion
+-- awaitConversion marks the session's relay as one that knows the new tables. The lock lasts as long as the session.
+select pg_try_advisory_lock_shared(1466002544, 5);
+
+-- name: refuseOlderRelays
+-- refuseOlderRelays fails if the tables have yet to be converted to version 5, and a relay that may be older is running on
+-- them. It finds relays by their sessions, their slots and their leases.
+do $$ declare relays text[] := '{}'; newer text[] := array[substring(current_setting('application_name') from '^walpost/[^/]+/([0-9a-f]{12})')];
+begin
+  if to_regclass('walpost.checkpoint') is null or exists (select from pg_attribute where attrelid = to_regclass('walpost.checkpoint') and attname = 'last_rows') then
+    return;
+  end if;
+  begin
+    with sessions as (
+      select pid, application_name as name, substring(application_name from '^walpost/[^/]+/([0-9a-f]{12})(?:@|$)') as instance from pg_stat_activity
+       where datname = current_database() and application_name like 'walpost/%' and {{stored.MayRelay(split_part(application_name,'/',2))}})
+    select marked, array(select name || ' (PID ' || pid || ')' from sessions where instance <> all (marked)
+                             or instance is null and pid in (select active_pid from pg_replication_slots) order by name desc) into newer, relays
+      from (select array_remove(newer, null) || array(select instance from sessions join pg_locks using (pid)
+                    where locktype = 'advisory' and (classid, objid) = (1466002544, 5) and instance is not null)) m (marked);
+  exception when insufficient_privilege then
+    relays := array(select 'PID ' || active_pid from pg_replication_slots join walpost.checkpoint on slot = slot_name where active);
+  end;
+  if to_regclass('walpost.poll_cursor') is not null then
+    relays := relays || array(select 'instance ' || owner || ', which has the lease' from walpost.poll_cursor where {{Leased()}} and owner <> all (array_remove(newer, null)));
+  end if;
+  if relays <> '{}' then
+    raise object_in_use using message = 'walpost''s tables cannot be converted to version 5 while an older relay is running on them: ' || relays[1],
+      hint = 'stop all relays of this database, run "walpost init", and start the new version: see docs/upgrading.md';
+  end if;
+end $$;
 
 -- name: storeVersion
 -- storeVersion writes the version into the comment of walpost.checkpoint. Every role can read that comment, pg_dump

@@ -7,8 +7,8 @@ update walpost.checkpoint set {{KeepOrigin()}},
 returning topic;
 
 -- name: readTemplate
--- readTemplate returns the column topic, which version 1 of the schema may lack.
-select array(select jsonb_array_elements_text(to_jsonb(c) -> 'topic')) from walpost.checkpoint c where slot = @slot;
+-- readTemplate returns the column topic.
+select topic from walpost.checkpoint where slot = @slot;
 
 -- name: listMisnamedTopics
 -- listMisnamedTopics returns the missing or forbidden topics of the events that were quarantined under the last template, if that
@@ -71,4 +71,4 @@ update walpost.checkpoint_offset o set topic_id = coalesce(
 
 -- name: forgetTopicIDs
 -- forgetTopicIDs clears the ids of some topics.
-update walpost.checkpoint_offset set topic_id = null{{if exact}}, last_write = null{{end}} where slot = @slot and topic = any (@topics);
+update walpost.checkpoint_offset set topic_id = null, last_write = null where slot = @slot and topic = any (@topics);

@@ -37,9 +37,9 @@ func TestCommandResults(t *testing.T) {
 	const event = `insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
 		values ('0190a000-0000-7000-8000-000000000001', 'order', '1', 1, 'Placed', '{}', now())`
 	// gap and entry go to the last share, if there are several.
-	const gap = `insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail) values (%s, '0/1', '0/2', 'slot_moved', 'the slot was moved')`
-	const entry = `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		values (%s, 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', 'too large', 'e1', 'public.outbox_events', 'order', 0, 'a', 'x', false, '[]', now())`
+	const gap = `insert into walpost.gap (slot, from_lsn, to_lsn, reason, description) values (%s, '0/1', '0/2', 'slot_moved', 'the slot was moved')`
+	const entry = `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		values (%s, 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', jsonb_build_object('text', 'too large'), 'e1', 'public.outbox_events', 'order', 0, 'a', 'x', false, '[]', now())`
 	const slot, cursor = "'walpost'", "(select max(slot) from walpost.checkpoint)"
 	shares := []string{"WALPOST_SOURCE=poll", "WALPOST_SHARES=2", "WALPOST_TABLE=public.marked", "WALPOST_MARK_COLUMN=sent_at"}
 	for name, state := range map[string]struct {

@@ -42,8 +42,8 @@ func TestQuarantineExport(t *testing.T) {
 		return got.stdout
 	}
 	walpost("init", "--create-table")
-	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, value, is_row, headers, record_time)
-		select 'walpost', 'refused', '0/10', n, gen_random_uuid(), case when n % 2 = 0 then 'MESSAGE_TOO_LARGE' else 'INVALID_RECORD' end, '', n::text, 'public.outbox_events', 'order', 0,
+	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, value, is_row, headers, record_time)
+		select 'walpost', 'refused', '0/10', n, gen_random_uuid(), case when n % 2 = 0 then 'MESSAGE_TOO_LARGE' else 'INVALID_RECORD' end, null, n::text, 'public.outbox_events', 'order', 0,
 		       convert_to(repeat('x', n), 'UTF8'), false, '[]', now() from generate_series(1, 300) n`)
 	r.exec(`update walpost.quarantine set retry_at = '2100-01-02 03:04:05+00' where event_id = '2'`)
 	if list := walpost("quarantine", "list"); !strings.Contains(list, "2100-01-02T03:04:05Z") || !strings.Contains(list, "only on request") {
@@ -69,8 +69,8 @@ func TestQuarantineExport(t *testing.T) {
 func TestQuarantineHeldEvents(t *testing.T) {
 	t.Parallel()
 	r, env := afterInit(t)
-	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', topic, 0, key::bytea, repeat('x', bytes)::bytea, reason = 'not_mappable', '[]', now()
+	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, null, n::text, 'public.outbox_events', topic, 0, key::bytea, repeat('x', bytes)::bytea, reason = 'not_mappable', '[]', now()
 		  from (values (1, 'refused', 'MESSAGE_TOO_LARGE', 'order', 'a', 1200000), (2, 'refused', 'INVALID_TIMESTAMP', 'order', 'b', 1), (3, 'behind', '', 'order', 'a', 3000000),
 		               (4, 'behind', '', 'order', 'b', 1), (5, 'refused', 'not_mappable', 'user', 'a', 1), (6, 'behind', '', 'user', 'a', 5000000)) v (n, state, reason, topic, key, bytes) order by v.n`,
 		`insert into walpost.quarantine_part values ('walpost', '0/10', 5, 0, 'row')`)
@@ -194,8 +194,8 @@ func TestTopicThatCannotBeMade(t *testing.T) {
 func TestQuarantineNamesTheNextStep(t *testing.T) {
 	t.Parallel()
 	r, env := afterInit(t)
-	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', 'order', 0, key::bytea, 'x', false, '[]', now()
+	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, null, n::text, 'public.outbox_events', 'order', 0, key::bytea, 'x', false, '[]', now()
 		  from (values (1, 'refused', 'INVALID_RECORD', 'b'), (2, 'refused', 'MESSAGE_TOO_LARGE', 'a'), (3, 'behind', '', 'a'), (4, 'behind', '', 'a')) v (n, state, reason, key) order by v.n`)
 	for command, want := range map[string]string{
 		"quarantine show 1":         "replace ID --key KEY",

@@ -14,8 +14,8 @@ import (
 func TestOutputMasksErrorsAndKeepsData(t *testing.T) {
 	t.Parallel()
 	r, env := afterInit(t)
-	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		values ('walpost', 'refused', '0/10', 1, gen_random_uuid(), 'POLICY_VIOLATION', 'cannot accept Bearer hunter2hunter2; try token=hunter2', '1', 'public.outbox_events', 'order', 0,
+	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		values ('walpost', 'refused', '0/10', 1, gen_random_uuid(), 'POLICY_VIOLATION', jsonb_build_object('text', 'cannot accept Bearer hunter2hunter2; try token=hunter2'), '1', 'public.outbox_events', 'order', 0,
 		        'token=key', '{"password":"payload"}', false, '[]', now())`)
 	for command, want := range map[string]string{
 		"quarantine list":                           "token=key",

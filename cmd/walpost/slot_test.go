@@ -27,8 +27,8 @@ func TestSlotDroppedInSQL(t *testing.T) {
 	expect(0, "created", initOld...)
 	expect(0, "created", initNew...)
 	r.exec("update walpost.checkpoint set epoch = 1, tables = array['public.outbox_events'::regclass::oid || ' public.outbox_events']",
-		`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-		values ('old', 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', '', 'a', 'public.outbox_events', 'order', 0, false, '[]', now())`)
+		`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+		values ('old', 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', null, 'a', 'public.outbox_events', 'order', 0, false, '[]', now())`)
 	expect(0, "1 event remains in the quarantine of slot", initNew...)
 	expect(3, `in the quarantine of slot "old"`, "status", "--slot=new", "--publication=new")
 	expect(0, `in the quarantine of slot "old"`, "quarantine", "list", "--slot=new", "--publication=new")
@@ -68,8 +68,8 @@ func TestI2SlotRenamedWithQuarantine(t *testing.T) {
 		}
 	}
 	expect(0, "created", "init", "--slot=old", "--create-table")
-	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-		values ('old', 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', '', 'a', 'public.outbox_events', 'order', 0, false, '[]', now())`)
+	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+		values ('old', 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', null, 'a', 'public.outbox_events', 'order', 0, false, '[]', now())`)
 	old := "old"
 	for _, name := range []string{"created", "by_hand"} {
 		r.exec("update walpost.checkpoint set epoch = 1, lsn = pg_current_wal_lsn(), tables = array['public.outbox_events'::regclass::oid || ' public.outbox_events'] where slot = '"+old+"'",

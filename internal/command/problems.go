@@ -5,6 +5,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -28,4 +29,4 @@ func ProblemsOf(found []health.Finding) (list Problems) {
 const EarlierEffect = "an event from before the consumer's first start may have had its effect through an earlier client, so check the consumer's own data"
 
 // GapProblem describes an open gap.
-func GapProblem(g checkpoint.Gap) error { return problem.New(g.String(), g.Remedy()) }
+func GapProblem(g checkpoint.Gap) error { return problem.New(gaphint.Describe(g), gaphint.Remedy(g)) }

@@ -20,6 +20,9 @@ import (
 // OptionalStore takes the error of a query on tables that the command can do without. It returns nil if they are
 // missing, and describes any other failure.
 func OptionalStore(err error) error {
+	if checkpoint.IsOutdated(err) { // they may have gaps and quarantined events
+		return RequireStore(err, checkpoint.OutdatedHint)
+	}
 	if err == nil || errors.Is(err, checkpoint.ErrNoStore) {
 		return nil
 	}

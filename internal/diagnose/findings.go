@@ -12,7 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/base/words"
-	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
@@ -165,7 +165,9 @@ func sourceCode(err error) health.Code {
 
 // storeFindings come from walpost's tables.
 func (f *Facts) storeFindings(l *list, reported []health.Finding) {
-	l.addErr(health.CheckpointDenied, f.GapsDenied)
+	if !l.has(health.SchemaOutdated) {
+		l.addErr(health.CheckpointDenied, f.GapsDenied)
+	}
 	if f.HadTables {
 		found := health.NewFinding(health.SchemaOutdated, "walpost's tables were dropped, and with them any quarantined events and recorded gaps",
 			problem.Do("stop the relay, run %q with --grant-relay, and follow docs/troubleshooting.md#when-walposts-tables-were-dropped", walpost.Init))
@@ -222,7 +224,7 @@ var gapReasons = map[health.Code]string{
 
 // recoverable reports whether "walpost recover" is the next step for a gap, with nothing to decide or fix first.
 func recoverable(g checkpoint.Gap) bool {
-	return !g.OutOfReach() && !g.Messages && !g.Polled && g.Problem == "" && g.Reason != checkpoint.AnotherKafka
+	return !g.OutOfReach() && !g.Messages && !g.Polled && !g.Backfill.Ended() && g.Reason != checkpoint.AnotherKafka
 }
 
 func gapSubject(id int64) string { return fmt.Sprintf("gap %d", id) }
@@ -231,10 +233,10 @@ func gapSubject(id int64) string { return fmt.Sprintf("gap %d", id) }
 func (f *Facts) gapFinding(g checkpoint.Gap, said list) health.Finding {
 	for _, s := range said {
 		if gapReasons[s.Code] == g.Reason && (g.To == 0 || g.Detail == s.Text) { // a gap with an end can be from an earlier fault
-			g.Detail = stored.ParseGapDetail(g.Detail).WithCause("see above")
+			g.Detail = "see above"
 		}
 	}
-	found := health.NewFinding(health.GapCode(g), g.String(), g.Remedy())
+	found := health.NewFinding(health.GapCode(g), gaphint.Describe(g), gaphint.Remedy(g))
 	found.Since, found.Subject = g.NotedAt, gapSubject(g.ID)
 	if recoverable(g) {
 		found.SetCommand(walpost.Recover)

@@ -127,7 +127,7 @@ var unintendedTopics = problem.If("the topic names are unintended",
 // fitsNow reports whether a topic's limit has reached the value that Remedy would advise.
 func fitsNow(r checkpoint.QuarantineReason, topic client.TopicSettings) bool {
 	limit := map[string]int64{sink.MessageTooLarge: topic.MaxMessageBytes, sink.RecordListTooLarge: topic.SegmentBytes}[r.Reason]
-	return limit >= roomFor(r.Largest) && !stored.ParseQuarantineDetail(r.Detail).NotTried
+	return limit >= roomFor(r.Largest) && r.Obstacle == nil
 }
 
 // retryCommand publishes the events of one reason and topic.
@@ -141,9 +141,8 @@ func retryCommand(r checkpoint.QuarantineReason) walpost.Command {
 // ExplainReason says why events are in quarantine now, and what to do.
 func ExplainReason(r checkpoint.QuarantineReason) (why string, hint *problem.Remedy) {
 	why, hint = Meaning(&r), Remedy(r)
-	detail := stored.ParseQuarantineDetail(r.Detail)
-	if now := detail.Latest; detail.NotTried && (r.Reason != sink.TopicMissing || !detail.TopicCreationFailed) { // the first reason may be mended
-		why, hint = "they cannot be sent now: "+oneLine(now.Cause), now.Remedy().Then("these events are then published automatically")
+	if now := r.Obstacle; now != nil && (r.Reason != sink.TopicMissing || !now.Is(stored.TopicNotCreated)) { // the first reason may be mended
+		why, hint = "they cannot be sent now: "+oneLine(now.Cause()), now.Remedy().Then("these events are then published automatically")
 	}
 	if r.Reason == sink.PartitionerUndecided && r.HasOffsets { // the stored hint may be older than the first write
 		hint = placement.KeepDefaultHint.Then("these events are then published automatically")
@@ -193,7 +192,7 @@ var meanings = map[string]string{
 
 // Meaning is a reason in words.
 func Meaning(r *checkpoint.QuarantineReason) string {
-	why, _ := r.Words()
+	why := r.Refusal.Cause()
 	if text, ok := meanings[r.Reason]; ok {
 		if (r.Reason == health.NotMappable || r.Reason == health.SchemaRefused || r.Reason == stored.TableUnfit) && why != "" { // the code stands for many causes
 			text += ", for example " + oneLine(why)
@@ -214,17 +213,16 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 	raise := func(setting string, bytes int64) *problem.Remedy {
 		return problem.Do("set %s=%d on topic %s unless it is higher, then run %q", setting, bytes, topic, retry).OrElse(shrink)
 	}
-	detail := stored.ParseQuarantineDetail(r.Detail)
 	switch r.Reason {
 	case sink.Unavailable:
-		hint := detail.Refusal.Remedy().Then("these events are then published automatically")
-		if detail.SuggestsMinISRWithoutRestart { // the detail is that of one partition
+		hint := r.Refusal.Remedy().Then("these events are then published automatically")
+		if r.Refusal.Is("NOT_ENOUGH_REPLICAS", "NOT_ENOUGH_REPLICAS_AFTER_APPEND") { // the refusal is that of one partition
 			return hint.Then("If some are still waiting a minute after you lower the setting, restart walpost: Kafka exposes the stored records only after a write")
 		}
 		return hint
 	case sink.TopicMissing:
-		if latest := detail.Latest; detail.TopicCreationFailed { // the relay has tried, and an operator may fail in the same way
-			return latest.Remedy().Prefix("%s; ", oneLine(latest.Cause)).
+		if latest := cmp.Or(r.Obstacle, r.Refusal); latest.Is(stored.TopicNotCreated) { // the relay has tried, and an operator may fail in the same way
+			return latest.Remedy().Prefix("%s; ", oneLine(latest.Cause())).
 				Then("the events are published automatically once the topic exists").
 				Or("Changing the template does not reroute them: %q moves them; run it before newer events go to TOPIC", walpost.ReplaceTopic.With(r.Topic))
 		}
@@ -233,7 +231,7 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 			Warn("if columns.timestamp is set, the topic needs a retention.ms of at least %d, because the oldest event is from %s",
 				sink.RetentionFor(time.Since(r.First)), r.First.UTC().Format(time.RFC3339))
 	case sink.PartitionerUndecided:
-		return detail.Refusal.Remedy().Then("these events are then published automatically")
+		return r.Refusal.Remedy().Then("these events are then published automatically")
 	case sink.RecordsLost:
 		return problem.Describe("%q backfills the lost events, and a running relay then publishes these automatically", walpost.Recover).
 			Or(`For alternatives, see "When Kafka has lost records" in docs/operator-commands.md`)
@@ -246,7 +244,7 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 			"(raise kafka.max_request_bytes, too, if it is set), then run %q", max(roomFor(r.Largest), 100<<20), retry).OrElse(shrink) // Kafka's default
 	case sink.InvalidTimestamp:
 		side := "before"
-		if detail.TooNew || !detail.TooOld && r.Future {
+		if r.Refusal.Is(stored.TimestampTooNew) || !r.Refusal.Is(stored.TimestampTooOld) && r.Future {
 			side = "after"
 		}
 		return problem.Do("set message.timestamp.%s.max.ms=9223372036854775807 on topic %s "+
@@ -267,7 +265,7 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 	case checkpoint.NewerInKafka:
 		return checkpoint.ErrNewerInKafka.Remedy()
 	case sink.RowTooLarge: // only the stored hint fits the row's size
-		return detail.Refusal.Remedy().With(func(c walpost.Command) walpost.Command {
+		return r.Refusal.Remedy().With(func(c walpost.Command) walpost.Command {
 			if c.Extends(walpost.Retry) {
 				return retry
 			}

@@ -9,7 +9,6 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/sink"
@@ -190,7 +189,7 @@ func (f *Facts) missing() string {
 			return g.Reason == checkpoint.OldPrimary || g.Reason == checkpoint.RowsDeleted || len(g.Dropped) > 0
 		}):
 			parts = append(parts, "events that are not in the outbox are permanently lost")
-		case slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool { return !stored.ParseGapProblem(g.Problem).Backfilled }):
+		case slices.ContainsFunc(f.Gaps, func(g checkpoint.Gap) bool { return !g.Backfill.Published }):
 			parts = append(parts, "recoverable while their rows are in the outbox")
 		}
 	} else if f.Dropped != nil {
@@ -217,7 +216,7 @@ func (f *Facts) missing() string {
 	switch {
 	case len(parts) > 0:
 		return strings.Join(parts, "; ")
-	case f.Unknown(OfGaps), f.GapsDenied != nil, f.NoTables:
+	case f.Unknown(OfGaps), f.GapsDenied != nil, f.NoTables, f.Schema.Outdated():
 		return "unknown"
 	case f.Quarantine != nil && f.Quarantine.Events > 0:
 		return "none detected; the quarantine contains " + words.Plural(f.Quarantine.Events, "event")
@@ -228,9 +227,9 @@ func (f *Facts) missing() string {
 // GapExtent gives the count and times of a gap. The count is an upper bound: it includes rows that were published.
 func (f *Facts) GapExtent(g checkpoint.Gap) string {
 	text := "an unknown number of events"
-	if problem := stored.ParseGapProblem(g.Problem); g.Unproven() {
-		text = "backfill complete (" + words.Plural(problem.Summary.Events, "event") + " published)"
-	} else if problem.Backfilled {
+	if g.Unproven() {
+		text = "backfill complete (" + words.Plural(g.Backfill.Events, "event") + " published)"
+	} else if g.Backfill.Published {
 		text = "possibly events that the backfill could not find"
 	} else if e, counted := f.Exposed[g.ID]; counted {
 		if text = "up to " + words.Plural(e.Rows, "event"); !e.First.IsZero() {

@@ -120,8 +120,8 @@ func (t *term) planBackfill(ctx context.Context) (plan backfill.Plan, due bool, 
 	if err != nil {
 		return plan, false, err
 	}
-	return plan, false, t.leaveOpen(ctx, large, problem.New("the tables exceed relay.auto_backfill_bytes, the limit of an automatic backfill",
-		problem.Do("%q backfills them, and all other events wait meanwhile", walpost.Recover)))
+	return plan, false, t.leaveOpen(ctx, large, failedWith(problem.New("the tables exceed relay.auto_backfill_bytes, the limit of an automatic backfill",
+		problem.Do("%q backfills them, and all other events wait meanwhile", walpost.Recover))))
 }
 
 // settleForBackfill waits until nothing is in flight, or returns errFull.
@@ -216,12 +216,13 @@ func (t *term) refreshGaps(ctx context.Context, gaps []checkpoint.Gap) (due bool
 // recordFailures keeps a gap open for each table that the backfill has not read.
 func (t *term) recordFailures(ctx context.Context, job *backfill.Job, result backfill.Result) error {
 	for _, f := range job.Failures {
-		text := f.Why.Text
-		if job.WasPublished() && result.Rows > 0 { // ends the wait of the topics that lost records
-			text = stored.Summary{Events: result.Published, Rows: result.Rows}.With(text)
+		b := checkpoint.Backfill{Outcome: checkpoint.Failed, Events: int64(result.Published), Rows: int64(result.Rows), Error: stored.FailureOf("", f.Why)}
+		b.Published = job.WasPublished() && result.Rows > 0 // ends the wait of the topics that lost records
+		if errors.Is(f.Why, backfill.ErrNeedsFrom) {
+			b.Outcome = checkpoint.NeedsFrom
 		}
 		t.log.Error("gap backfill failed", zap.String("error", f.Why.Text), zap.Stringer("hint", f.Why.Remedy()))
-		if err := t.leaveOpen(ctx, []checkpoint.Gap{f.Gap}, problem.New(text, f.Why.Remedy())); err != nil {
+		if err := t.leaveOpen(ctx, []checkpoint.Gap{f.Gap}, b); err != nil {
 			return err
 		}
 	}
@@ -230,7 +231,7 @@ func (t *term) recordFailures(ctx context.Context, job *backfill.Job, result bac
 
 // publishMissing publishes what Kafka lacks of the rows, and waits until all are settled.
 func (t *term) publishMissing(intake, delivery context.Context, rows backfill.Rows, job *backfill.Job) (backfill.Result, error) {
-	if err := t.noteProgress(intake); err != nil && !errors.Is(err, checkpoint.ErrNoStore) { // schema version 2 lacks snapshot_progress
+	if err := t.noteProgress(intake); err != nil && !errors.Is(err, checkpoint.ErrNoStore) {
 		return backfill.Result{}, err
 	}
 	before := t.status.published.Load()
@@ -328,12 +329,15 @@ func (t *term) cannotBackfill(ctx context.Context, gaps []checkpoint.Gap, err er
 // abandonBackfill logs the error and stores it with the gaps.
 func (t *term) abandonBackfill(ctx context.Context, gaps []checkpoint.Gap, err error, hint *problem.Remedy) error {
 	t.log.Error("gap backfill failed", zap.Error(err), zap.Stringer("hint", hint))
-	return t.leaveOpen(ctx, gaps, problem.New("the backfill failed: "+err.Error(), hint))
+	return t.leaveOpen(ctx, gaps, failedWith(problem.New("the backfill failed: "+err.Error(), hint)))
+}
+
+func failedWith(err error) checkpoint.Backfill {
+	return checkpoint.Backfill{Outcome: checkpoint.Failed, Error: stored.FailureOf("", err)}
 }
 
 // leaveOpen withdraws the request for a backfill, and stores the reason with the gaps.
-func (t *term) leaveOpen(ctx context.Context, gaps []checkpoint.Gap, cause error) error {
-	why := stored.Explain(cause)
+func (t *term) leaveOpen(ctx context.Context, gaps []checkpoint.Gap, why checkpoint.Backfill) error {
 	return t.gaps.Change(ctx, func(ctx context.Context) error { return t.opt.Store.RefillFailed(ctx, gaps, why) })
 }
 

@@ -62,7 +62,7 @@ func (n noRows) Written(context.Context, string, string, bool) (written, known b
 	return false, true, nil
 }
 
-func (noRows) Anchor(context.Context, *catalog.Definition, []string) (tablescan.Anchor, error) {
+func (noRows) Anchor(context.Context, *catalog.Definition, map[string]string) (tablescan.Anchor, error) {
 	return tablescan.Anchor{}, nil
 }
 

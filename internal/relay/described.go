@@ -20,7 +20,7 @@ func (d described) State() progress.State {
 
 func (d described) Describe(mark pglogrepl.LSN) checkpoint.Checkpoint {
 	return checkpoint.Checkpoint{
-		Publication: d.publication.mark(), Unpublished: d.backlog.unpublished(), Recent: d.recent.settled(mark, d.opt.Translator.Tables()),
+		Publication: d.publication.mark(), Unpublished: d.backlog.unpublished(), LastTransactions: d.recent.settled(mark, d.opt.Translator.Tables()),
 	}
 }
 

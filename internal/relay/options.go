@@ -36,8 +36,8 @@ type Store interface {
 	Close(context.Context)
 
 	Refilling(ctx context.Context, rows int64) error
-	Refilled(ctx context.Context, gaps []checkpoint.Gap, because string) error
-	RefillFailed(ctx context.Context, gaps []checkpoint.Gap, why string) error
+	Refilled(ctx context.Context, gaps []checkpoint.Gap, b checkpoint.Backfill) error
+	RefillFailed(ctx context.Context, gaps []checkpoint.Gap, b checkpoint.Backfill) error
 	NoteSnapshotProgress(ctx context.Context, document string) error
 
 	Unpublished(ctx context.Context, at pglogrepl.LSN) ([]checkpoint.Gap, error)

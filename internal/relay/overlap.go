@@ -27,7 +27,7 @@ func (t *term) holdOverlap(left *checkpoint.Checkpoint, walEnd pglogrepl.LSN) {
 		return
 	}
 	to := t.inherited.overlapEnd
-	backfilled := func(g checkpoint.Gap) bool { return stored.ParseGapProblem(g.Problem).Backfilled }
+	backfilled := func(g checkpoint.Gap) bool { return g.Backfill.Published }
 	if left.InFlightBytes == 0 && slices.ContainsFunc(left.Gaps, backfilled) {
 		to = walEnd
 	}

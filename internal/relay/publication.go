@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/internal/relay/outboxes"
 	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/slot"
@@ -284,7 +285,7 @@ func (p *publication) noteUnconfigured(ctx context.Context, rel *decoder.Relatio
 	if err != nil { // nothing is confirmed until it can be written
 		p.gaps.Note(gap)
 	} else if slices.ContainsFunc(p.gaps.Open(), func(g checkpoint.Gap) bool { return g.From == at }) {
-		p.log.Error("skipping events of an unconfigured or dropped table", zap.String("detail", gap.Detail), zap.Stringer("hint", gap.Remedy()))
+		p.log.Error("skipping events of an unconfigured or dropped table", zap.String("detail", gap.Detail), zap.Stringer("hint", gaphint.Remedy(gap)))
 	}
 }
 

@@ -399,7 +399,7 @@ func (twoTables) Above(_ context.Context, table string) (string, error) {
 }
 
 // Anchor says that the first table may lack rows, and the second one was never truncated.
-func (twoTables) Anchor(_ context.Context, def *catalog.Definition, _ []string) (tablescan.Anchor, error) {
+func (twoTables) Anchor(_ context.Context, def *catalog.Definition, _ map[string]string) (tablescan.Anchor, error) {
 	return tablescan.Anchor{NeverTruncated: def.Name == "outbox_new"}, nil
 }
 

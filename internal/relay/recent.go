@@ -2,11 +2,11 @@ package relay
 
 import (
 	"slices"
+	"strconv"
 	"sync/atomic"
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/audit"
 )
 
@@ -59,18 +59,17 @@ func (r *recent) load() []*recentTable {
 	return *tables
 }
 
-// settled returns the checkpoint's entries for the tables that have a published transaction before the low-water mark.
-func (r *recent) settled(mark pglogrepl.LSN, names []string) (entries []string) {
-	named := make(map[string]bool) // a table that was recreated may have a second, higher number
+// settled returns the last published transaction of each table that has one before the low-water mark.
+func (r *recent) settled(mark pglogrepl.LSN, names []string) map[string]string {
+	last := make(map[string]string) // a table that was recreated may have a second, higher number
 	for number, table := range slices.Backward(r.load()) {
 		table.advance(mark)
-		if table.published == 0 || number >= len(names) || named[names[number]] {
+		if table.published == 0 || number >= len(names) || last[names[number]] != "" {
 			continue
 		}
-		named[names[number]] = true
-		entries = append(entries, stored.LastTransactionEntry(names[number], table.published))
+		last[names[number]] = strconv.FormatUint(uint64(table.published), 10)
 	}
-	return entries
+	return last
 }
 
 // advance updates the table's published transaction to the newest known one before the mark.

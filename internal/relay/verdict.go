@@ -99,12 +99,12 @@ func (v *verdicts) store(ctx context.Context, judged []backfill.Verdict, end pgl
 		case verdict.Doubt == nil:
 			log.Info("gap backfilled", zap.String("complete", verdict.Proof))
 			store = v.opt.Store.Refilled
-		case verdict.Unproven:
+		case verdict.Unproven():
 			log.Warn("gap backfilled but unproven", zap.String("because", verdict.Doubt.Text), zap.Stringer("hint", verdict.Doubt.Remedy()))
 		default:
 			log.Warn("gap partially backfilled", zap.String("missing", verdict.Doubt.Text), zap.Stringer("hint", verdict.Doubt.Remedy()))
 		}
-		if err := continuity.CallStore(ctx, func(ctx context.Context) error { return store(ctx, gaps, verdict.Stored(uint64(upTo))) }); err != nil {
+		if err := continuity.CallStore(ctx, func(ctx context.Context) error { return store(ctx, gaps, verdict.Stored(upTo)) }); err != nil {
 			return err
 		}
 	}

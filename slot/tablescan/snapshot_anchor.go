@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
@@ -27,8 +26,8 @@ const subtransactions = 64
 var neverTruncatedSQL = "select " + pg.NeverTruncated("$1::bigint::oid")
 
 // Anchor checks a table for rows from before WrittenSince. recent names the transaction published last
-// from each table, as "xid schema.table". For a table that it does not name, any older row counts.
-func (s *Snapshot) Anchor(ctx context.Context, def *catalog.Definition, recent []string) (Anchor, error) {
+// from each table. For a table that it does not name, any older row counts.
+func (s *Snapshot) Anchor(ctx context.Context, def *catalog.Definition, recent map[string]string) (Anchor, error) {
 	a := Anchor{NeverTruncated: true}
 	if !def.Partitioned {
 		if err := s.conn.QueryRow(ctx, neverTruncatedSQL, int64(def.OID)).Scan(&a.NeverTruncated); err != nil {
@@ -38,7 +37,7 @@ func (s *Snapshot) Anchor(ctx context.Context, def *catalog.Definition, recent [
 	if s.opt.WrittenSince == "" {
 		return a, nil
 	}
-	xid, named := stored.LastTransaction(recent, def.String())
+	xid, named := recent[def.String()]
 	if named { // one scan finds both the gap and its anchor, with one comparison for each row
 		gapAge, anchorAge := pg.AgeOf(pg.QuoteLiteral(s.opt.WrittenSince)+"::xid8"), pg.RowAge(pg.QuoteLiteral(xid)+"::xid")
 		if err := s.locate(ctx, def, fmt.Sprintf("%s <= (select greatest(%s, %s))", pg.RowAge("xmin"), gapAge, anchorAge)); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"slices"
 	"time"
 
@@ -30,8 +31,8 @@ func ValueDigest(value []byte) string {
 
 // Narrowing is what a gap knows of the rows before it.
 type Narrowing struct {
-	Rows   []string // each a Numbered, as JSON; others are skipped
-	Copied bool     // the table came from a dump since, or the like
+	Rows   map[string]stored.LastRow // by table
+	Copied bool                      // the table came from a dump since, or the like
 	// From is when the first row was written that is wanted, if an operator has said so.
 	From       time.Time
 	TimeColumn string // column that tells when a row was written; empty: one that the server fills
@@ -92,10 +93,8 @@ func (s *Snapshot) Narrow(ctx context.Context, def *catalog.Definition, by Narro
 	if hasRows, err := s.all(def).exists(ctx); err != nil || !hasRows {
 		return ByID, err
 	}
-	for _, last := range stored.LastRows(by.Rows) {
-		if last.Table == def.PublishedAs().String() {
-			return s.narrowByNumber(ctx, def, last, by)
-		}
+	if last, known := by.Rows[def.PublishedAs().String()]; known {
+		return s.narrowByNumber(ctx, def, last, by)
 	}
 	return Unknown, nil
 }
@@ -160,9 +159,10 @@ func (r *rowReader) hasRow(ctx context.Context, last stored.LastRow) (found bool
 
 // Former finds the tables that had an outbox table's name in the database from which a dump came. A dump changes
 // OIDs, so they are recognized by the row that was published last.
-func Former(ctx context.Context, conn *pgx.Conn, publication string, tables []*catalog.Definition, recent []string, longRow int) (former []*catalog.Definition, err error) {
-	for _, last := range stored.LastRows(recent) {
-		at := slices.IndexFunc(tables, func(def *catalog.Definition) bool { return def.String() == last.Table })
+func Former(ctx context.Context, conn *pgx.Conn, publication string, tables []*catalog.Definition, recent map[string]stored.LastRow, longRow int) (former []*catalog.Definition, err error) {
+	for _, table := range slices.Sorted(maps.Keys(recent)) {
+		last := recent[table]
+		at := slices.IndexFunc(tables, func(def *catalog.Definition) bool { return def.String() == table })
 		if at < 0 {
 			continue
 		}

@@ -23,7 +23,7 @@ func (o *tenants) awaitFailedGaps(tables ...string) {
 	o.t.Helper()
 	testkit.Await(o.t, "a gap for each unread table", func() bool {
 		return slices.Equal(tables, query[[]string](o.outbox, `select array(
-			select case when problem <> '' and cardinality(array(select t from unnest(tables) t where t ~ '^[1-9]')) = 1 then split_part(tables[1], ' ', 2) else '' end
+			select case when backfill_outcome is not null and cardinality(array(select t from unnest(tables) t where t ~ '^[1-9]')) = 1 then split_part(tables[1], ' ', 2) else '' end
 			  from walpost.gap where closed_at is null order by 1)`))
 	})
 }
@@ -214,7 +214,7 @@ func TestI2TableRecreatedBeforeBackfill(t *testing.T) {
 			r = o.relay(flags)
 			o.awaitCount("order", o.events)
 			testkit.Await(t, "the doubt about the dropped table", func() bool {
-				return query[bool](o.outbox, `select bool_and(requested_at is null and problem <> '') is true from walpost.gap where closed_at is null`)
+				return query[bool](o.outbox, `select bool_and(requested_at is null and backfill_outcome is not null) is true from walpost.gap where closed_at is null`)
 			})
 			o.awaitConfirmed()
 			r.stop()
@@ -257,7 +257,7 @@ func TestI2TableReplacedDuringAGapOfAllTables(t *testing.T) {
 			r = o.relay(flags)
 			o.awaitCount("order", o.events)
 			testkit.Await(t, "the end of the backfills", func() bool {
-				return query[bool](o.outbox, `select bool_and(closed_at is not null or problem <> '') from walpost.gap`)
+				return query[bool](o.outbox, `select bool_and(closed_at is not null or backfill_outcome is not null) from walpost.gap`)
 			})
 			o.awaitConfirmed()
 			r.stop()

@@ -429,9 +429,9 @@ func TestI9CleanupBesideAnotherRelay(t *testing.T) {
 	second.must("init")
 	r = second.start("--poll-interval", "1s")
 	testkit.Await(t, "an attempt to fill the gap", func() bool {
-		return query[bool](o, `select closed_at is not null or problem <> '' from walpost.gap where slot = $1`, second.slot)
+		return query[bool](o, `select closed_at is not null or backfill_outcome is not null from walpost.gap where slot = $1`, second.slot)
 	})
-	if problem := query[string](o, `select problem from walpost.gap where slot = $1 and closed_at is null union all select 'it is closed'`, second.slot); !strings.Contains(problem, "5 rows were deleted since the gap began") {
+	if problem := query[string](o, `select coalesce(backfill_error ->> 'text', '') from walpost.gap where slot = $1 and closed_at is null union all select 'it is closed'`, second.slot); !strings.Contains(problem, "5 rows were deleted since the gap began") {
 		t.Errorf("the gap: %s", problem)
 	}
 	r.stop()

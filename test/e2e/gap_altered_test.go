@@ -176,7 +176,7 @@ func TestI9SwapTakenBackThenLost(t *testing.T) {
 	o.recoverAlone()
 	r := o.start()
 	testkit.Await(t, "the end of the refill", func() bool {
-		return query[bool](o, `select exists (select from walpost.gap where closed_at is not null or problem <> '')`)
+		return query[bool](o, `select exists (select from walpost.gap where closed_at is not null or backfill_outcome is not null)`)
 	})
 	_, stderr, code := o.run("recover", "--wait", "1m") // the second refill knows it from the gap alone
 	_, hint, _ := strings.Cut(stderr, "publish its rows: ")

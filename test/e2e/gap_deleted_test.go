@@ -120,7 +120,7 @@ func TestI9TruncatedAndReloaded(t *testing.T) {
 	o := newOutbox(t, 0)
 	r := o.publishTen("--poll-interval", "1s")
 	testkit.Await(t, "the number of the newest row in the checkpoint", func() bool {
-		return query[bool](o, `select recent::text like '%seq%' from walpost.checkpoint where slot = $1`, o.slot)
+		return query[bool](o, `select last_rows <> '{}' from walpost.checkpoint where slot = $1`, o.slot)
 	})
 	r.stop()
 	o.exec(`create table kept as select * from outbox_events`)
@@ -166,9 +166,9 @@ func TestI9DeletedWhileAway(t *testing.T) {
 			o.recoverAlone()
 			r := o.start()
 			testkit.Await(t, "a gap that is tried, or closed", func() bool {
-				return query[bool](o, `select problem <> '' or closed_at is not null from walpost.gap`)
+				return query[bool](o, `select backfill_outcome is not null or closed_at is not null from walpost.gap`)
 			})
-			problem := query[string](o, `select problem from walpost.gap`)
+			problem := query[string](o, `select coalesce(backfill_error ->> 'text', '') from walpost.gap`)
 			want := struct{ reason, flag string }{"gap_unproven", "--confirm"}
 			if promoted && now.Major() >= 15 { // the copy of a cleanly stopped server still shows the deletions
 				want.reason = "gap"

@@ -94,7 +94,7 @@ func databaseFromADump(t *testing.T, major int, lower bool) {
 	o.exec(`delete from walpost.checkpoint`)
 	o.restore(old)
 	// Gaps whose positions the new server has not reached: one that was filled, and in one of the runs one that was not.
-	o.exec(`insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, closed_at)
+	o.exec(`insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at)
 		select $1, 'F00/0', 'F00/9', 'publication_changed', 'on the old server', closed from unnest(array[now(), null]) closed
 		 where closed is not null or $2`, o.slot, !lower)
 	o.start().wantExit(4, "does not exist", `"walpost recover --offline" recreates it`)
@@ -136,11 +136,11 @@ func TestI9SwappedBeforeTheDump(t *testing.T) {
 			old, _ := privateOutbox(t, pgserver.Options{Major: major})
 			r := old.publishTen()
 			testkit.Await(t, "the row that was published last", func() bool {
-				return query[bool](old, `select exists (select from walpost.checkpoint, unnest(recent) r where slot = $1 and r like '{%')`, old.slot)
+				return query[bool](old, `select exists (select from walpost.checkpoint where slot = $1 and last_rows <> '{}')`, old.slot)
 			})
 			r.stop()
 			if !told { // as of a relay that was killed soon
-				old.exec(`update walpost.checkpoint set recent = '{}'`)
+				old.exec(`update walpost.checkpoint set last_transactions = '{}', last_rows = '{}'`)
 			}
 			old.insertMany("order", 11, 10, 3)
 			swap := `begin; alter table outbox_events rename to outbox_events_archive;

@@ -215,7 +215,7 @@ func (o *outbox) atOnce(n int) {
 func (o *outbox) awaitNewest() {
 	o.t.Helper()
 	testkit.Await(o.t, "the newest row in the checkpoint", func() bool {
-		return query[bool](o, `select exists (select from walpost.checkpoint, unnest(recent) r where slot = $1 and r like '%"number":' || (select max(seq) from `+o.table+`) || ',%')`, o.slot)
+		return query[bool](o, `select exists (select from walpost.checkpoint, jsonb_each(last_rows) r where slot = $1 and (r.value ->> 'number')::bigint = (select max(seq) from `+o.table+`))`, o.slot)
 	})
 }
 

@@ -72,7 +72,7 @@ func TestI9HistoryThatNothingTells(t *testing.T) {
 		from := query[string](o, `select to_char(clock_timestamp() at time zone 'utc', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`)
 		o.writtenAnew(11, 5)
 		testkit.Await(t, "a gap that is left to the operator", func() bool {
-			return query[bool](o, `select coalesce(bool_and(problem like '%walpost cannot determine which rows%--from TIME%'), false) from walpost.gap where slot = $1`, o.slot)
+			return query[bool](o, `select coalesce(bool_and(backfill_outcome = 'needs_from'), false) from walpost.gap where slot = $1`, o.slot)
 		})
 		o.wantGap(r, "publication_changed")
 		o.createTopic("other")

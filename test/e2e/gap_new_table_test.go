@@ -109,7 +109,7 @@ func TestTableMovesToAnotherSlot(t *testing.T) {
 	r = o.start("--table", moving.table)
 	r.awaitReason("gap")
 	if out := o.must("recover", "--table", moving.table, "--wait", "1m"); !query[bool](o,
-		`select exists (select from walpost.gap where closed_because like '%0 events are published from the table, of 10%')`) {
+		`select exists (select from walpost.gap where closed_at is not null and backfill_events = 0 and backfill_rows = 10)`) {
 		t.Errorf("recover: %s", out)
 	}
 	if n := len(o.read("invoice")); n != 10 {

@@ -67,7 +67,7 @@ func TestI9PartitionGoneUnpublished(t *testing.T) {
 	o.exec(`alter publication ` + o.slot + ` add table outbox_events`)
 	o.insertMany("order", 31, 10, 3)
 	testkit.Await(t, "what cannot be refilled", func() bool {
-		return query[bool](o, `select coalesce(bool_or(problem like '%dropped%outbox_old%'), false) from walpost.gap where slot = $1`, o.slot)
+		return query[bool](o, `select coalesce(bool_or(backfill_error ->> 'text' like '%dropped%outbox_old%'), false) from walpost.gap where slot = $1`, o.slot)
 	})
 	o.wantGap(r, "publication_changed")
 	r.stop()
@@ -168,7 +168,7 @@ func TestI9UnloggedPartition(t *testing.T) {
 						o.giveUpDoubted(o.usualDoubt())
 						closed = query[bool](o, `select coalesce(bool_and(closed_at is not null), false) from walpost.gap where slot = $1`, o.slot)
 						return closed && name == "new" ||
-							query[bool](o, `select coalesce(bool_or(problem like '%rewritten%public.'||$2||'%'), false) from walpost.gap where slot = $1`, o.slot, tc.partition)
+							query[bool](o, `select coalesce(bool_or(backfill_error ->> 'text' like '%rewritten%public.'||$2||'%'), false) from walpost.gap where slot = $1`, o.slot, tc.partition)
 					})
 					if !closed {
 						o.must("recover", "--give-up", "nobody has truncated it")

@@ -23,7 +23,7 @@ func TestI9TableGoneUnpublished(t *testing.T) {
 	o.exec(`alter publication ` + o.slot + ` add table ` + o.table)
 	o.insertMany("order", 21, 10, 3)
 	testkit.Await(t, "a gap that says what is gone", func() bool {
-		return query[bool](o, `select coalesce(bool_or(problem like '%any event written to another table%'), false) from walpost.gap where slot = $1`, o.slot)
+		return query[bool](o, `select coalesce(bool_or(backfill_error ->> 'text' like '%any event written to another table%'), false) from walpost.gap where slot = $1`, o.slot)
 	})
 	o.wantGap(r, "publication_changed")
 	r.stop()
@@ -306,7 +306,7 @@ func TestI9DroppedThenLost(t *testing.T) {
 		o.recoverAlone()
 		r := o.start()
 		testkit.Await(t, "what cannot be refilled", func() bool {
-			return query[bool](o, `select problem like '%when it was dropped%' from walpost.gap where slot = $1`, o.slot)
+			return query[bool](o, `select backfill_error ->> 'text' like '%when it was dropped%' from walpost.gap where slot = $1`, o.slot)
 		})
 		o.wantGap(r, "slot_missing")
 		if ids := o.missing("order"); len(ids) > 0 {
@@ -329,7 +329,7 @@ func TestI9DroppedUnseen(t *testing.T) {
 	o.statements(`create publication ` + o.slot + ` for table ` + o.table + ` with (publish = 'insert')`)
 	o.insertMany("order", 16, 10, 3)
 	testkit.Await(t, "a gap that says what is gone", func() bool {
-		return query[bool](o, `select coalesce(bool_or(problem like '%written to it outside the publication%'), false) from walpost.gap where slot = $1 and closed_at is null`, o.slot)
+		return query[bool](o, `select coalesce(bool_or(backfill_error ->> 'text' like '%written to it outside the publication%'), false) from walpost.gap where slot = $1 and closed_at is null`, o.slot)
 	})
 	o.wantGap(r, "publication_changed")
 	r.stop()

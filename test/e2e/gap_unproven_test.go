@@ -62,7 +62,7 @@ func TestI9UnprovenAfterACrash(t *testing.T) {
 		must.OK(t, deleter.Close(t.Context()))
 		r = o.start(declared)
 		testkit.Await(t, "the relay to count the deletion", func() bool {
-			return query[bool](o, `select '{"deleted":true}' = any (recent) and coalesce(deleted, 0) = 1 from walpost.checkpoint`)
+			return query[bool](o, `select deletion_counted and coalesce(deleted, 0) = 1 from walpost.checkpoint`)
 		})
 		r.stop()
 		crash()

@@ -13,7 +13,7 @@ func TestI9GiveUpOneGap(t *testing.T) {
 	tier.Long(t, tier.Core)
 	t.Parallel()
 	o := afterTen(t, 0)
-	o.exec(`insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail, tables) values
+	o.exec(`insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, tables) values
 		($1, '0/10', '0/20', 'slot_moved', 'somebody advanced it', '{}'), ($1, '0/30', null, 'table_unknown', 'archive looks like an outbox', '{1 public.archive}')`, o.slot)
 	gaps := o.openGaps()
 	one := fmt.Sprintf("--gap %d", gaps[1])

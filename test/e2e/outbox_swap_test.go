@@ -108,7 +108,7 @@ func TestCopiedRows(t *testing.T) {
 		o.statements(publish)
 		// Kafka has deleted records as young as the missing rows, so the operator decides.
 		testkit.Await(t, "a gap that is left to the operator", func() bool {
-			return query[bool](o, `select exists (select from walpost.gap where slot = $1 and problem <> '')`, o.slot)
+			return query[bool](o, `select exists (select from walpost.gap where slot = $1 and backfill_outcome is not null)`, o.slot)
 		})
 		o.must("recover", "--from", "all", "--wait", "2m")
 		r.awaitReady()
@@ -126,7 +126,7 @@ func TestCopiedRows(t *testing.T) {
 		r.awaitReason("publication")
 		o.statements(publish)
 		testkit.Await(t, "a gap that is left to the operator", func() bool {
-			return query[bool](o, `select coalesce(bool_and(problem like '%walpost cannot determine which rows%--from TIME%'), false) from walpost.gap where slot = $1`, o.slot)
+			return query[bool](o, `select coalesce(bool_and(backfill_outcome = 'needs_from'), false) from walpost.gap where slot = $1`, o.slot)
 		})
 		o.recover(tableDropped, "--from", "1h", "--wait", "1m")
 		r.awaitReady()

@@ -31,7 +31,7 @@ func TestI4IdleServerComesToRest(t *testing.T) {
 			o.insertMany("order", 1, 10, 3)
 			r.awaitPublished(10)
 			testkit.Await(t, "the last row in the checkpoint", func() bool {
-				return query[bool](o, `select recent::text like '%seq%' from walpost.checkpoint`)
+				return query[bool](o, `select last_rows <> '{}' from walpost.checkpoint`)
 			})
 			o.exec("alter system set archive_timeout = 1")
 			o.exec("select pg_reload_conf()")

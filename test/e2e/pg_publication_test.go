@@ -112,7 +112,7 @@ func TestPublicationChangedBack(t *testing.T) {
 				o.statements(f.sql)
 				o.debezium(o.db, "out", "a", 2)
 				o.healsWith(o.doubtAfter(f.sql), r, "publication_changed")
-				if detail := query[string](o, `select detail from walpost.gap where slot = $1`, o.slot); !strings.Contains(detail, f.detail) {
+				if detail := query[string](o, `select description from walpost.gap where slot = $1`, o.slot); !strings.Contains(detail, f.detail) {
 					t.Errorf("detail %q, want %q", detail, f.detail)
 				}
 				o.wantAll("order")

@@ -97,8 +97,8 @@ func TestSlotLost(t *testing.T) {
 				if _, stderr, code := o.run("slot", "advance"); code != 4 || !strings.Contains(stderr, "is lost") {
 					t.Errorf("slot advance: exit %d\n%s", code, stderr)
 				}
-				o.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-					values ($1, 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', '', 'a', $2, 'other', 0, false, '[]', now())`, o.slot, o.table)
+				o.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+					values ($1, 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', null, 'a', $2, 'other', 0, false, '[]', now())`, o.slot, o.table)
 				if _, stderr, code := o.run("slot", "drop", "--reason", "lost"); code != 4 || !strings.Contains(stderr, "1 event in quarantine") {
 					t.Errorf("slot drop with an event in quarantine: exit %d\n%s", code, stderr)
 				}

@@ -127,7 +127,7 @@ func (o *outbox) goesOn(options ...string) {
 	r.awaitPublished(10)
 	o.noRepeats("order", 110)
 	o.must("status")
-	if n := query[int](o, `select count(*) from walpost.gap where slot = $1 and reason = 'upgraded' and closed_because like '%are published from the table%'`, o.slot); n != 1 {
+	if n := query[int](o, `select count(*) from walpost.gap where slot = $1 and reason = 'upgraded' and closed_as in ('proven', 'declared', 'confirmed')`, o.slot); n != 1 {
 		o.t.Errorf("%d comparisons after the upgrade", n)
 	}
 	r.stop()

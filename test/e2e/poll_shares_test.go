@@ -221,7 +221,7 @@ func TestAnotherNumberOfShares(t *testing.T) {
 	o.must(inShares(2, "init")...)
 	o.must(inShares(2, "quarantine", "discard", "--code", "MESSAGE_TOO_LARGE", "--reason", "too large", "--offline")...)
 
-	o.exec("insert into walpost.gap (slot, from_lsn, reason, detail) select source, '0/1', 'kafka_lost', 'a test' from walpost.poll_cursor")
+	o.exec("insert into walpost.gap (slot, from_lsn, reason, description) select source, '0/1', 'kafka_lost', 'a test' from walpost.poll_cursor")
 	o.exec(remove)
 	refuses(3, "an open gap")
 	o.must(inShares(2, "init")...)

@@ -129,9 +129,9 @@ func pollThroughPgBouncer(t *testing.T, settings func(*testing.T, *pgx.Conn)) {
 	o.noRepeats("order", 2_010)
 	o.wantCleanPool("the relay")
 
-	o.exec(`insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail) select slot, '0/1', '0/2', 'slot_moved', 'moved' from walpost.checkpoint`)
-	entry := query[string](o, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		select slot, 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', 'too large', 'e1', 'public.outbox_events', 'order', 0, 'a', 'x', false, '[]', now()
+	o.exec(`insert into walpost.gap (slot, from_lsn, to_lsn, reason, description) select slot, '0/1', '0/2', 'slot_moved', 'moved' from walpost.checkpoint`)
+	entry := query[string](o, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select slot, 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', jsonb_build_object('text', 'too large'), 'e1', 'public.outbox_events', 'order', 0, 'a', 'x', false, '[]', now()
 		  from walpost.checkpoint returning id::text`)
 	for _, command := range []string{
 		"init", "check", "status", "kafka-only", "quarantine list", "quarantine show " + entry, "quarantine export", "quarantine replace " + entry + " --key k --plan",
@@ -560,7 +560,7 @@ func TestPollMarks(t *testing.T) {
 		return query[bool](o, "select not exists (select from outbox_events where published_at is null)")
 	})
 	o.noRepeats("order", written)
-	o.exec("insert into walpost.gap (slot, from_lsn, reason, detail) select source, '0/1', 'kafka_lost', 'a test' from walpost.poll_cursor")
+	o.exec("insert into walpost.gap (slot, from_lsn, reason, description) select source, '0/1', 'kafka_lost', 'a test' from walpost.poll_cursor")
 	_, stderr, _ := o.runJSON("status", mark)
 	again := regexp.MustCompile(`update \S+ set \S+ = null where \S+ >= 'TIME'`).FindString(stderr)
 	if again == "" {

@@ -171,7 +171,7 @@ func TestQuarantineTopicGoesAtARetry(t *testing.T) {
 	_, stderr, code := o.run("quarantine", "retry", "--all", "--wait", "1ms")
 	t.Logf("retry: exit %d\n%s", code, stderr)
 	testkit.Await(t, "an event that was tried", func() bool {
-		return query[bool](o, `select reason = 'UNKNOWN_TOPIC_OR_PARTITION' or detail like '%not tried%' from walpost.quarantine where slot = $1`, o.slot)
+		return query[bool](o, `select reason = 'UNKNOWN_TOPIC_OR_PARTITION' or obstacle is not null from walpost.quarantine where slot = $1`, o.slot)
 	})
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("doc"), Partitions: 1, Config: map[string]string{"max.message.bytes": "20000000"}})
 	o.awaitCount("doc", 1)

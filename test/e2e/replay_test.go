@@ -191,7 +191,7 @@ func TestReplayRefuses(t *testing.T) {
 	if out := o.must("replay", "--from", "1h", "--overwrite", "--in-topic", o.topic("last"), "--plan"); strings.Contains(out, "quarantine") {
 		t.Errorf("events of another topic count:\n%s", out)
 	}
-	o.exec(`insert into walpost.gap (slot, from_lsn, reason, detail) values ($1, '0/1', 'slot_moved', 'test')`, o.slot)
+	o.exec(`insert into walpost.gap (slot, from_lsn, reason, description) values ($1, '0/1', 'slot_moved', 'test')`, o.slot)
 	if out := o.must("replay", "--aggregate", "last", "--aggregate", "no topic", "--overwrite", "--plan"); !strings.Contains(out, "skip 3 events that are in quarantine because their rows are not valid events") ||
 		!strings.Contains(out, `run "walpost recover" first`) {
 		t.Errorf("plan:\n%s", out)

@@ -46,8 +46,8 @@ func TestPollStatus(t *testing.T) {
 		t.Errorf("without a relay: exit %d", code)
 	}
 	o.exec(`insert into walpost.checkpoint (slot, lsn, system_identifier, timeline, kafka_cluster, tables) values ('dropped', '0/9', '', 1, '', array['1 public.outbox_events'])`)
-	o.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-		values ('dropped', 'refused', '0/8', 1, gen_random_uuid(), '', '', 'a', '', 't', 0, false, '[]', now())`)
+	o.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+		values ('dropped', 'refused', '0/8', 1, gen_random_uuid(), '', null, 'a', '', 't', 0, false, '[]', now())`)
 	if _, stderr, _ := o.run("status"); !strings.Contains(stderr, `in the quarantine of slot "dropped"`) {
 		t.Errorf("nothing tells of events that no relay publishes:\n%s", stderr)
 	}

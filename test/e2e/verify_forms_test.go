@@ -310,8 +310,8 @@ func TestVerifyIDsOfSeveralTables(t *testing.T) {
 	for _, name := range []string{"first", "second"} {
 		o.exec(`insert into ` + name + ` values (5, '` + name + `', 'a', 'Created', '{}', now())`)
 	}
-	o.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time, resolved_by, resolved_because, resolved_at)
-		values ($1, 'discarded', '0/0', 1, gen_random_uuid(), '', '', '5', 'public.first', $2, 0, false, '[]', now(), 'anna', 'test data', now())`, o.slot, o.topic("first"))
+	o.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time, resolved_by, resolved_because, resolved_at)
+		values ($1, 'discarded', '0/0', 1, gen_random_uuid(), '', null, '5', 'public.first', $2, 0, false, '[]', now(), 'anna', 'test data', now())`, o.slot, o.topic("first"))
 	o.must(append([]string{"slot", "advance", "--skip-undelivered", "--reason", "test"}, tables...)...)
 	r = o.start(tables...)
 	o.insertMany("order", 3, 1, 1)

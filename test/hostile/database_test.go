@@ -50,8 +50,8 @@ func TestForgedTextIsNoSQL(t *testing.T) {
 
 	// A row that came from the table, and is read there again.
 	r.exec("create view planted.outbox_events as select event_id, aggregate_type, aggregate_id, event_type, repeat('x', planted.trap(1)) payload, occurred_at from public.outbox_events")
-	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		select $1, 'refused', '0/0', 1, gen_random_uuid(), 'row', 'x', event_id::text, 'public.outbox_events', '', -1, '', convert_to(jsonb_build_object(
+	r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select $1, 'refused', '0/0', 1, gen_random_uuid(), 'row', jsonb_build_object('text', 'x'), event_id::text, 'public.outbox_events', '', -1, '', convert_to(jsonb_build_object(
 			'schema', 'planted', 'table', 'outbox_events', 'lsn', 1, 'commit_lsn', 1, 'committed_at', now(), 'long', 5, 'columns', jsonb_build_array(
 				jsonb_build_object('name', 'event_id', 'type', 2950, 'text', event_id), jsonb_build_object('name', 'aggregate_type', 'type', 25, 'text', 'order'),
 				jsonb_build_object('name', 'aggregate_id', 'type', 25, 'text', 'a'), jsonb_build_object('name', 'event_type', 'type', 25, 'text', 'x'),
@@ -116,8 +116,8 @@ func TestForgedTopic(t *testing.T) {
 	r.event("order", "a", 10)
 	r.arrived("order", 1)
 	for n, name := range []string{payments, "connect-configs", r.name + ".order"} {
-		r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time, retry_at)
-			values ($1, 'refused', '0/1', $2, gen_random_uuid(), 'MESSAGE_TOO_LARGE', 'x', 'forged', 'public.outbox_events', $3, -1, 'k', '{}', false, '[]', now(), now())`, r.name, n, name)
+		r.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time, retry_at)
+			values ($1, 'refused', '0/1', $2, gen_random_uuid(), 'MESSAGE_TOO_LARGE', jsonb_build_object('text', 'x'), 'forged', 'public.outbox_events', $3, -1, 'k', '{}', false, '[]', now(), now())`, r.name, n, name)
 	}
 	r.exec(`insert into walpost.replay (run, slot, selection, events, at_table, at_place)
 		values ('forged', $1, jsonb_build_object('to_topic', $2::text, 'written_before', pg_current_xact_id()::text), 0, '', '')`, r.name, payments)
@@ -128,7 +128,7 @@ func TestForgedTopic(t *testing.T) {
 	for name, want := range map[string]string{payments: "is not in topics.allow", "connect-configs": "is reserved"} {
 		testkit.Await(t, "the refusal of "+name, func() bool {
 			var refused bool
-			err := r.db.QueryRow(t.Context(), `select retry_at is null and state = 'refused' and strpos(detail, $2) > 0 from walpost.quarantine where topic = $1`, name, want).Scan(&refused)
+			err := r.db.QueryRow(t.Context(), `select retry_at is null and state = 'refused' and strpos(refusal ->> 'text', $2) > 0 from walpost.quarantine where topic = $1`, name, want).Scan(&refused)
 			return err == nil && refused
 		})
 		if n := len(testkit.ReadAll(t, r.brokers, name)); n != 0 {

@@ -51,7 +51,7 @@ type checkpointRow struct {
 
 // evidence is what a gap takes from the checkpoint to prove later that no row was deleted.
 type evidence struct {
-	recent    []string
+	recent    map[string]string
 	deleted   *int64
 	countedIn string
 }
@@ -124,7 +124,7 @@ func (d *database) eventIDs() map[string]bool {
 	return ids
 }
 
-// splitEntry takes apart the "number schema.table" that a checkpoint keeps of tables and transactions.
+// splitEntry takes apart the "number schema.table" that a checkpoint keeps of tables.
 func splitEntry(entry string) (pglogrepl.LSN, string) {
 	number, table, _ := strings.Cut(entry, " ")
 	return parseXID(number), table
@@ -141,4 +141,12 @@ func formatXID(xid pglogrepl.LSN) string {
 func parseXID(text string) pglogrepl.LSN {
 	xid, _ := strconv.ParseUint(text, 10, 64)
 	return pglogrepl.LSN(xid)
+}
+
+// onlyTransaction returns the last transaction of the simulation's one table.
+func onlyTransaction(last map[string]string) (xid pglogrepl.LSN) {
+	for _, text := range last {
+		xid = parseXID(text)
+	}
+	return xid
 }

@@ -117,7 +117,7 @@ func (s *store) WithoutEntry(ctx context.Context, ids [][]byte) ([][]byte, error
 // NoteReplaced is checkpoint.Store's.
 func (s *store) NoteReplaced(ctx context.Context, q *checkpoint.Quarantined) error {
 	k := newKept(*q)
-	k.State, k.Reason, k.Detail, k.decided = checkpoint.StatePublished, "", "", true
+	k.State, k.Reason, k.Refusal, k.decided = checkpoint.StatePublished, "", nil, true
 	return s.guarded(ctx, "note a replaced event", func() {
 		s.pg.insert(k)
 		s.changed("%s was replaced, as Kafka shows", k.EventID)

@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // gapRow is a row of walpost.gap. Its maps and slices are replaced, never changed.
@@ -37,7 +36,7 @@ func (d *database) openGaps() (list []checkpoint.Gap) {
 	apart := len(open) > 1 && slices.ContainsFunc(open, func(g *gapRow) bool { return g.Reason == checkpoint.AnotherKafka || g.Reason == checkpoint.KafkaLost })
 	for _, row := range open {
 		g := row.Gap
-		g.Apart, g.Recent, g.Offsets = apart, slices.Clone(g.Recent), map[checkpoint.Partition]int64{}
+		g.Apart, g.LastTransactions, g.Offsets = apart, maps.Clone(g.LastTransactions), map[checkpoint.Partition]int64{}
 		if g.Reason != checkpoint.KafkaLost && d.checkpoint != nil {
 			for p, o := range d.checkpoint.offsets { // partitions that were first written since
 				g.Offsets[p] = o.first
@@ -57,10 +56,10 @@ func (pg *postgres) noteGap(g checkpoint.Gap, by *instance) {
 	known := false
 	for _, row := range pg.openGapRows() {
 		if row.From == g.From && row.Reason == g.Reason {
-			if g.Reason == checkpoint.AnotherKafka && row.Detail != g.Detail {
-				row.Problem = ""
+			if g.Reason == checkpoint.AnotherKafka && (row.KafkaBefore != g.KafkaBefore || row.KafkaAfter != g.KafkaAfter) {
+				row.Backfill = checkpoint.Backfill{}
 			}
-			known, row.Detail = true, g.Detail
+			known, row.Detail, row.KafkaBefore, row.KafkaAfter = true, g.Detail, g.KafkaBefore, g.KafkaAfter
 			if g.Reason == checkpoint.SlotMoved {
 				row.To = max(row.To, g.To)
 			} else if g.To > 0 || g.Reason == checkpoint.SlotMissing || g.Reason == checkpoint.SlotLost {
@@ -94,7 +93,8 @@ func (d *database) newGap(g checkpoint.Gap) checkpoint.Gap {
 	}
 	row := checkpoint.Gap{
 		ID: int64(len(d.gaps) + 1), Slot: slotName, From: g.From, To: g.To, Reason: g.Reason, Detail: g.Detail, NotedAt: time.Now(),
-		Polled: g.Polled, PublishedBefore: formatXID(xid), Recent: e.recent, Deleted: e.deleted, CountedIn: e.countedIn, Deletes: c.deletes,
+		KafkaBefore: g.KafkaBefore, KafkaAfter: g.KafkaAfter,
+		Polled: g.Polled, PublishedBefore: formatXID(xid), LastTransactions: e.recent, Deleted: e.deleted, CountedIn: e.countedIn, Deletes: c.deletes,
 		Entries: c.Tables, Offsets: map[checkpoint.Partition]int64{},
 	}
 	for _, entry := range c.Tables {
@@ -116,7 +116,7 @@ func (d *database) newGap(g checkpoint.Gap) checkpoint.Gap {
 func (d *database) noteLost(lost map[checkpoint.Partition]int64) {
 	for _, row := range d.openGapRows() {
 		if row.Reason == checkpoint.KafkaLost {
-			row.Requested, row.Problem, row.Losses = false, "", row.Losses+len(lost)
+			row.Requested, row.Backfill, row.Losses = false, checkpoint.Backfill{}, row.Losses+len(lost)
 			row.Offsets = maps.Clone(row.Offsets)
 			maps.Copy(row.Offsets, lost)
 		}
@@ -183,7 +183,7 @@ func (s *store) Refilling(ctx context.Context, rows int64) error {
 }
 
 // Refilled is checkpoint.Store's. A gap stays open if a loss was added to it meanwhile.
-func (s *store) Refilled(ctx context.Context, gaps []checkpoint.Gap, because string) error {
+func (s *store) Refilled(ctx context.Context, gaps []checkpoint.Gap, b checkpoint.Backfill) error {
 	var end pglogrepl.LSN
 	losses := map[int64]int{}
 	for _, g := range gaps {
@@ -198,7 +198,7 @@ func (s *store) Refilled(ctx context.Context, gaps []checkpoint.Gap, because str
 			if row.Requested && row.Losses == losses[row.ID] && !lostAgain {
 				row.closed, row.To = true, end
 				s.pg.backfilled(row)
-				s.pg.world.log("postgres", "gap %d closed by %s: %s", row.ID, s.who.name, because)
+				s.pg.world.log("postgres", "gap %d closed by %s: %s", row.ID, s.who.name, b.Proof)
 			}
 		}
 		return nil
@@ -206,15 +206,16 @@ func (s *store) Refilled(ctx context.Context, gaps []checkpoint.Gap, because str
 }
 
 // RefillFailed is checkpoint.Store's.
-func (s *store) RefillFailed(ctx context.Context, gaps []checkpoint.Gap, why string) error {
+func (s *store) RefillFailed(ctx context.Context, gaps []checkpoint.Gap, why checkpoint.Backfill) error {
 	return s.do(ctx, "note why the gaps are not refilled", func() error {
 		for _, row := range s.pg.among(gaps) {
 			if row.Requested {
-				row.Requested, row.Problem = false, why
-				if stored.ParseGapProblem(why).Backfilled {
+				row.Requested, row.Backfill = false, why
+				row.Backfill.At = time.Now()
+				if why.Published {
 					s.pg.backfilled(row)
 				}
-				s.pg.world.log("postgres", "gap %d left open by %s: %s", row.ID, s.who.name, why)
+				s.pg.world.log("postgres", "gap %d left open by %s: %s", row.ID, s.who.name, why.Error)
 			}
 		}
 		return nil

@@ -77,7 +77,7 @@ func (pg *postgres) newSlot(lsn pglogrepl.LSN) {
 // requestRefill is checkpoint.RequestRefill, for all open gaps.
 func (pg *postgres) requestRefill() {
 	for _, g := range pg.openGapRows() {
-		g.Requested, g.Asked, g.Problem = true, true, ""
+		g.Requested, g.Asked, g.Backfill = true, true, checkpoint.Backfill{}
 		pg.world.log("operator", "recover gap %d", g.ID)
 	}
 }
@@ -145,7 +145,7 @@ func (pg *postgres) cleanUp() {
 	if c == nil || len(c.recent) == 0 || c.Advanced != nil || len(pg.openGapRows()) > 0 || pg.keepingRows > 0 {
 		return
 	}
-	recent, _ := splitEntry(c.recent[0])
+	recent := onlyTransaction(c.recent)
 	published := min(c.publishedBefore, recent)
 	for _, b := range pg.backups { // retention is longer than a standby lags
 		published = min(published, b.checkpoint.publishedBefore)

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -240,7 +241,7 @@ func (d *database) keepAgain(list []*kept) {
 		k := d.byID(q.ID)
 		marked := k.releasing
 		if k.releasing = false; marked && k.open() {
-			k.State, k.Reason, k.Detail, k.Topic, k.Partition, k.Key, k.RetryAt = q.State, q.Reason, q.Detail, q.Topic, q.Partition, q.Key, q.RetryAt
+			k.State, k.Reason, k.Refusal, k.Topic, k.Partition, k.Key, k.RetryAt = q.State, q.Reason, q.Refusal, q.Topic, q.Partition, q.Key, q.RetryAt
 			k.Attempts++
 		}
 	}
@@ -450,7 +451,7 @@ func (s *store) Unreleased(ctx context.Context, list []int64, in time.Duration) 
 }
 
 // NotTried implements quarantine.Store.
-func (s *store) NotTried(ctx context.Context, list []int64, head int64, why string) error {
+func (s *store) NotTried(ctx context.Context, list []int64, head int64, why *stored.Failure) error {
 	return s.do(ctx, "not tried", func() error {
 		if s.mine() != nil {
 			return nil
@@ -495,14 +496,14 @@ func (s *store) TryAgain(ctx context.Context, topic string, most int) error {
 }
 
 // SetTopicReason implements quarantine.Store.
-func (s *store) SetTopicReason(ctx context.Context, topic, reason, detail string) error {
+func (s *store) SetTopicReason(ctx context.Context, topic, reason string, refusal *stored.Failure) error {
 	return s.do(ctx, "set reason", func() error {
 		if err := s.mine(); err != nil {
 			return err
 		}
 		for _, k := range s.pg.quarantine {
 			if k.Topic == topic && k.State == checkpoint.StateTopic {
-				k.Reason, k.Detail = reason, detail
+				k.Reason, k.Refusal = reason, refusal
 			}
 		}
 		s.changed("%s waits for %s", topic, reason)

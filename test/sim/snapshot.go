@@ -197,11 +197,11 @@ func (s *snapshot) Close(context.Context) {
 }
 
 // Anchor answers for a table that is never truncated or rewritten.
-func (s *snapshot) Anchor(_ context.Context, _ *catalog.Definition, recent []string) (tablescan.Anchor, error) {
+func (s *snapshot) Anchor(_ context.Context, _ *catalog.Definition, recent map[string]string) (tablescan.Anchor, error) {
 	rows := s.table.table(0)
 	a := tablescan.Anchor{NeverTruncated: true, Older: len(rows) > 0 && rows[0].commit < s.since}
 	if a.Kept = a.Older; len(recent) > 0 && s.since > 0 {
-		xid, _ := splitEntry(recent[0])
+		xid := onlyTransaction(recent)
 		a.Kept = !s.table.deletedSince(xid)
 	}
 	return a, nil

@@ -272,8 +272,8 @@ func (pg *postgres) savePosition(c *checkpoint.Checkpoint, fresh bool) {
 	if c.Tables != nil {
 		row.Tables = slices.Clone(c.Tables)
 	}
-	if c.Recent != nil || fresh { // there is one table
-		row.recent = slices.Clone(c.Recent)
+	if len(c.LastTransactions) > 0 || fresh { // there is one table
+		row.recent = maps.Clone(c.LastTransactions)
 	}
 	if c.Unpublished != nil {
 		row.updatedAt = time.Now().Add(-*c.Unpublished)

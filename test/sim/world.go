@@ -310,7 +310,7 @@ func (w *world) closeGaps(asked map[int64]bool) (left string) {
 		switch {
 		case w.plan.Polls: // nothing backfills, and "walpost replay" is not simulated
 			pg.giveUp()
-		case slices.ContainsFunc(open, func(g *gapRow) bool { return !g.Requested && (!asked[g.ID] || g.Problem == "") }):
+		case slices.ContainsFunc(open, func(g *gapRow) bool { return !g.Requested && (!asked[g.ID] || !g.Backfill.Ended()) }):
 			for _, g := range open {
 				asked[g.ID] = true
 			}
@@ -318,7 +318,7 @@ func (w *world) closeGaps(asked map[int64]bool) (left string) {
 		case !slices.ContainsFunc(open, func(g *gapRow) bool { return g.Requested }):
 			for _, g := range open {
 				if !pg.mayStayOpen(g) {
-					w.fail("give-up", "gap %d (%s) stays open, though the table has all its rows: %s", g.ID, g.Reason, g.Problem)
+					w.fail("give-up", "gap %d (%s) stays open, though the table has all its rows: %s", g.ID, g.Reason, g.Backfill.Error)
 				}
 			}
 			pg.giveUp()

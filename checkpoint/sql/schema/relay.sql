@@ -43,10 +43,10 @@ create table if not exists walpost.checkpoint (
   shifted_at        timestamptz,
   -- The state of the rows that predate the slot: `none`, `undecided`, `begun` (a snapshot is owed), `delivered` or `unknown`.
   snapshot          text not null default 'none',
-  -- What was published last from each table: a transaction as `XID schema.name`, and a row as a JSON object. A
-  -- backfill looks for them to tell whether rows were deleted. `{"deleted":true}` records a counted deletion by others.
-  -- `{"counted":[OID],"rows":N}` lists the tables that `deleted` includes.
-  recent            text[] not null default '{}',
+  -- The id of the transaction that was published last from each table, as a JSON object by the table's name.
+  last_transactions jsonb not null default '{}',
+  -- The number and the digests of the row that was published last from each table, as a JSON object by the table's name.
+  last_rows         jsonb not null default '{}',
   -- How many bytes beyond `lsn` the relay may confirm the slot before its next save. It is 0 after a clean shutdown.
   -- A slot that is further ahead was moved by something else.
   ahead             bigint,
@@ -63,7 +63,7 @@ create table if not exists walpost.checkpoint (
   -- when the relay first saw this server.
   compare_to        pg_lsn,
   -- Set while the relay checks whether something else advanced the slot: the gap that would follow, and the values
-  -- of `recent`, `deleted`, `counted_in` and `parts` when the check began.
+  -- of `last_transactions`, `last_rows`, `deleted`, `counted_tables`, `counted_in` and `parts` when the check began.
   advanced          jsonb,
   -- The transaction that wrote the row. If it differs from the row's `xmin`, the row came from a dump, and its
   -- transaction ids and OIDs are void. Updates keep it current. Null if it is not known.
@@ -75,6 +75,10 @@ create table if not exists walpost.checkpoint (
   in_vain           text[] not null default '{}',
   -- PostgreSQL's count of deleted outbox rows, without walpost's own, at a time up to which everything is published.
   deleted           bigint,
+  -- The OIDs of the tables whose deletions `deleted` includes, or null if they are not known.
+  counted_tables    bigint[],
+  -- Whether walpost has counted a deletion by others, which voids `retention.only_walpost_deletes`.
+  deletion_counted  boolean not null default false,
   -- The period of PostgreSQL's statistics that `deleted` belongs to. A crash, promotion or reset starts a new one.
   counted_in        text not null default '',
   -- Whether something other than walpost has deleted outbox rows, or may have done so uncounted.
@@ -89,13 +93,13 @@ create table if not exists walpost.checkpoint (
   releasing         bigint[] not null default '{}',
   -- The topic template. After a change, it is followed by the previous template and the time of the change.
   topic             text[] not null default '{}',
-  -- Optional. Where an interrupted initial snapshot resumes, and the ranges of Kafka offsets that it has filled. Null
+  -- Where an interrupted initial snapshot resumes, and the ranges of Kafka offsets that it has filled. Null
   -- once the stream has passed the snapshot.
   snapshot_progress jsonb,
-  -- Optional. The position for which the offsets are exact: no event before it has a record at or after them, and the
+  -- The position for which the offsets are exact: no event before it has a record at or after them, and the
   -- slot has passed no event after it. Null if they are not exact. It counts only while it equals `lsn`.
   exact_lsn         pg_lsn,
-  -- Optional. The `epoch` in which `exact_lsn` was written. In any other epoch, `exact_lsn` is ignored.
+  -- The `epoch` in which `exact_lsn` was written. In any other epoch, `exact_lsn` is ignored.
   exact_epoch       bigint
 ) with (fillfactor = 50);
 
@@ -119,7 +123,7 @@ create table if not exists walpost.checkpoint_offset (
   -- The Kafka cluster's id, a space, and the topic's id, to detect a recreated topic. Null until the topic has
   -- records, and after a loss has been recorded as a gap.
   topic_id     text,
-  -- Optional. The offset and the producer id of the slot's last record below `log_offset`, to detect a partition that
+  -- The offset and the producer id of the slot's last record below `log_offset`, to detect a partition that
   -- has lost records and grown again. The third number is the `log_offset` for which that holds.
   last_write   bigint[],
   primary key (slot, topic, partition)
@@ -137,8 +141,12 @@ create table if not exists walpost.gap (
   to_lsn            pg_lsn,
   -- The cause as a code, such as `slot_lost`.
   reason            text not null,
-  -- The cause as a sentence.
-  detail            text not null,
+  -- The cause as a sentence for people.
+  description       text not null default '',
+  -- For `another_kafka`, the id of the cluster that has the earlier events.
+  kafka_before      text,
+  -- For `another_kafka`, the id of the cluster that the relay has found instead.
+  kafka_after       text,
   -- The affected tables, each as `OID schema.name`. The OID is `0` if another table had that name for a while, and
   -- `00` if the table has come from a dump since.
   tables            text[] not null default '{}',
@@ -147,14 +155,43 @@ create table if not exists walpost.gap (
   -- Where a backfill starts its deduplication scan, as a JSON list with `Topic`, `Number` and `Offset`. For
   -- `kafka_lost`, it lists the partitions that lost records.
   offsets           jsonb,
-  -- `checkpoint.recent` when the gap began, and flags: `only` (no other tables), `new` (new tables), `partition`
-  -- (only the partition that follows its outbox in `tables`), `manual` (no automatic backfill), `asked` (an
-  -- operator requested the backfill), and `wanted:all` or `wanted:TIME` (the rows that the operator chose).
-  recent            text[] not null default '{}',
-  -- When the pending backfill was requested. Null if none is pending.
+  -- Whether a `publication_changed` gap concerns only `tables`.
+  only_tables       boolean not null default false,
+  -- Whether it concerns only the partition that follows its outbox in `tables`.
+  only_partition    boolean not null default false,
+  -- Whether its tables were created while the slot was in use, so that none of their rows is published.
+  new_tables        boolean not null default false,
+  -- Whether only an operator may request a backfill.
+  manual            boolean not null default false,
+  -- When the pending backfill was requested, or null if none is pending.
   requested_at      timestamptz,
-  -- Why the last backfill left the gap open.
-  problem           text not null default '',
+  -- Whether an operator has requested a backfill.
+  asked             boolean not null default false,
+  -- Whether the operator chose all rows, with `--from all`.
+  wanted_all        boolean not null default false,
+  -- The time from which the operator chose the rows, or null.
+  wanted_from       timestamptz,
+  -- When a backfill last ended, or null.
+  backfill_at       timestamptz,
+  -- How it ended, or null if it does not count any more: `proven`, `declared`, `unproven`, `awaits_transaction`, `doubtful`,
+  -- `declaration_void`, `needs_replay`, `needs_from` or `failed`.
+  backfill_outcome  text,
+  -- How many events it published, or null if it failed before it had published what it could.
+  backfill_events   bigint,
+  -- How many rows it read, or null likewise.
+  backfill_rows     bigint,
+  -- The time before which it skipped the rows, or null.
+  backfill_from     timestamptz,
+  -- Why it left the gap open, as a JSON object with `text` and the `steps` of the remedy.
+  backfill_error    jsonb,
+  -- The position up to which all rows are backfilled while only the proof is missing that none was deleted, or null.
+  unproven_to       pg_lsn,
+  -- `checkpoint.last_transactions` when the gap began.
+  last_transactions jsonb not null default '{}',
+  -- `checkpoint.last_rows` when the gap began.
+  last_rows         jsonb not null default '{}',
+  -- `checkpoint.counted_tables` when the gap began.
+  counted_tables    bigint[],
   -- How many rows the backfill has read so far.
   rows_read         bigint not null default 0,
   -- `checkpoint.deleted` when the gap began. A higher count means that an unpublished row may have been deleted.
@@ -173,8 +210,10 @@ create table if not exists walpost.gap (
   closed_at         timestamptz,
   -- The role that closed it.
   closed_by         text,
-  -- The backfill's summary, `given up: ` and the operator's reason, or which other slot or database it belongs to.
-  closed_because    text
+  -- How it was closed: `proven`, `declared` or `confirmed` after a backfill, or else `given_up`, `other_slot` or `other_database`.
+  closed_as         text,
+  -- The proof, the operator's reason or the other slot, for people.
+  closed_note       text
 );
 
 -- quarantine has the events that Kafka does not accept yet. The slot has passed them, so this may be their only copy,
@@ -199,8 +238,10 @@ create table if not exists walpost.quarantine (
   digest         uuid not null,
   -- Why the event was refused, as a code. Empty if it is only blocked.
   reason         text not null,
-  -- The refusal and its hint, followed by `; not tried: ` and a cause if the last retry could not send the event.
-  detail         text not null,
+  -- The refusal as a JSON object with its `code`, its `text` and the `steps` of the remedy, or null.
+  refusal        jsonb,
+  -- What kept the last retry from sending the event, in the same form, or null if it was sent.
+  obstacle       jsonb,
   -- The event's id.
   event_id       text not null,
   -- The outbox table. Empty for a logical message.

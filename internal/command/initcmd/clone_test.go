@@ -23,7 +23,7 @@ func TestCloneWithAnOpenGapNeedsAReason(t *testing.T) {
 		return err
 	}
 	r.Expect(t, leave(""), cli.OK, "")
-	testkit.Exec(t, r.DSN, "insert into walpost.gap (slot, from_lsn, to_lsn, reason, detail) values ('walpost', '0/1', '0/2', 'slot_moved', '')")
+	testkit.Exec(t, r.DSN, "insert into walpost.gap (slot, from_lsn, to_lsn, reason, description) values ('walpost', '0/1', '0/2', 'slot_moved', '')")
 	r.Expect(t, leave(""), cli.Decision, "0 events in quarantine and 1 open gap")
 	r.Expect(t, leave("staging"), cli.OK, "")
 	if got := r.Outcomes(t); !slices.Equal(got, []string{"this database is marked as a clone"}) {

@@ -132,7 +132,7 @@ func (p *peeking) quarantine(ctx context.Context) error {
 			}
 		} else {
 			e.WaitsFor = diagnose.Remedy(checkpoint.QuarantineReason{
-				Reason: q.Reason, Topic: q.Topic, Largest: int64(q.Bytes + len(q.Key)), Partition: q.Partition, Future: q.TooNew(), Detail: q.Detail, First: q.Time,
+				Reason: q.Reason, Topic: q.Topic, Largest: int64(q.Bytes + len(q.Key)), Partition: q.Partition, Future: q.TooNew(), Refusal: q.Refusal, Obstacle: q.Obstacle, First: q.Time,
 			}).String()
 		}
 		p.out.Events = append(p.out.Events, e)

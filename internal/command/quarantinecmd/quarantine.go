@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -166,7 +167,8 @@ func (r *Selected) event(ctx context.Context, q *checkpoint.Quarantined) (Event,
 
 func (r *Selected) uncounted(ctx context.Context, q *checkpoint.Quarantined) (e Event, err error) {
 	e = Event{
-		ID: q.Number, State: string(q.State), EventID: q.EventID, Table: q.Table, Topic: q.Topic, Reason: q.Reason, Detail: q.Detail,
+		ID: q.Number, State: string(q.State), EventID: q.EventID, Table: q.Table, Topic: q.Topic, Reason: q.Reason, Detail: strings.TrimSuffix(q.Refusal.String()+"; not tried: "+q.Obstacle.String(), "; not tried: "),
+
 		Commit: q.Commit.String(), Ordinal: q.Ordinal, Bytes: q.Bytes, Since: q.Since.UTC(), Attempts: q.Attempts,
 	}
 	switch q.State {

@@ -56,8 +56,8 @@ func run(t *testing.T, r *commandtest.Rig, do func(*Selected, context.Context) e
 func TestPlanOfNothing(t *testing.T) {
 	t.Parallel()
 	r := commandtest.NewWithStore(t)
-	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', 'order', 0, 'a', 'x', false, '[]', now()
+	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', state, '0/10', n, gen_random_uuid(), reason, null, n::text, 'public.outbox_events', 'order', 0, 'a', 'x', false, '[]', now()
 		  from (values (1, 'refused', 'MESSAGE_TOO_LARGE'), (2, 'behind', ''), (3, 'published', 'MESSAGE_TOO_LARGE')) v (n, state, reason) order by v.n`)
 	for _, do := range []func(*Selected, context.Context) error{(*Selected).Retry, (*Selected).Discard} {
 		for _, c := range []struct{ numbers, topic, code string }{{numbers: "2"}, {numbers: "3"}, {numbers: "4"}, {topic: "user"}, {code: "INVALID_RECORD"}} {
@@ -74,8 +74,8 @@ func TestPlanOfNothing(t *testing.T) {
 func TestBeingTried(t *testing.T) {
 	t.Parallel()
 	r := commandtest.NewWithStore(t)
-	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		select 'walpost', 'refused', '0/10', n, gen_random_uuid(), 'partition_unavailable', '', n::text, 'public.outbox_events', 'order', 0, convert_to(n::text, 'UTF8'), 'v', false, '[]', now()
+	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', 'refused', '0/10', n, gen_random_uuid(), 'partition_unavailable', null, n::text, 'public.outbox_events', 'order', 0, convert_to(n::text, 'UTF8'), 'v', false, '[]', now()
 		  from generate_series(1, 3) n`,
 		`insert into walpost.checkpoint values ('walpost', '7000', 1, '0/100', 'k')`, `update walpost.checkpoint set releasing = '{1,2}'`)
 	first := func() Event {
@@ -128,8 +128,8 @@ func TestBeingTried(t *testing.T) {
 func TestConcurrentReplace(t *testing.T) {
 	t.Parallel()
 	r := commandtest.NewWithStore(t)
-	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		values ('walpost', 'refused', '0/10', 1, gen_random_uuid(), 'MESSAGE_TOO_LARGE', '', '1', 'public.outbox_events', 'order', 0, 'a', 'v', false, '[]', now())`)
+	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		values ('walpost', 'refused', '0/10', 1, gen_random_uuid(), 'MESSAGE_TOO_LARGE', null, '1', 'public.outbox_events', 'order', 0, 'a', 'v', false, '[]', now())`)
 	read := func() checkpoint.Quarantined {
 		q, err := checkpoint.ReadQuarantined(t.Context(), r.Conn, "walpost", 1)
 		must.OK(t, err)
@@ -166,8 +166,8 @@ func TestConcurrentReplace(t *testing.T) {
 func TestDecisionOnAnEventInDoubt(t *testing.T) {
 	t.Parallel()
 	r := commandtest.NewWithStore(t)
-	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
-		select 'walpost', 'refused', '0/10', n, gen_random_uuid(), reason, '', n::text, 'public.outbox_events', 'order', 0, convert_to(n::text, 'UTF8'), 'v', false, '[]', now()
+	testkit.Exec(t, r.DSN, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, key, value, is_row, headers, record_time)
+		select 'walpost', 'refused', '0/10', n, gen_random_uuid(), reason, null, n::text, 'public.outbox_events', 'order', 0, convert_to(n::text, 'UTF8'), 'v', false, '[]', now()
 		  from (values (1, 'partition_unavailable'), (2, 'MESSAGE_TOO_LARGE')) v (n, reason) order by v.n`)
 	for name, c := range map[string]struct {
 		do     func(*Selected, context.Context) error

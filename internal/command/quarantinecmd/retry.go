@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/diagnose"
-	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -44,7 +44,7 @@ func (r *Selected) chosen(ctx context.Context, doing string) (op command.Operati
 	}
 	gaps, _ := checkpoint.OpenGaps(ctx, r.Conn, r.slot) // they are only needed for a warning
 	if events > 0 && slices.ContainsFunc(gaps, diagnose.PrecedesQuarantine) {
-		r.Warn(gaps[0].String(), problem.Plain(diagnose.GapFirst))
+		r.Warn(gaphint.Describe(gaps[0]), problem.Plain(diagnose.GapFirst))
 	}
 	if doing == "retry" {
 		return op, events, nil
@@ -309,10 +309,9 @@ func (r *Selected) tried(ctx context.Context, numbers []int64) (string, error) {
 			}
 		}
 		if o.Waiting == 0 && o.Untried > 0 {
-			why := stored.ParseQuarantineDetail(o.Detail).Latest
 			return 0, &problem.Error{
-				Code: cli.Findings, Err: fmt.Errorf("%s published, %d cannot be sent now: %s", words.Plural(o.Published, "event"), o.Untried, cli.SingleSpaced(why.Cause)),
-				Fix: why.Remedy().Then("the relay retries them automatically"),
+				Code: cli.Findings, Err: fmt.Errorf("%s published, %d cannot be sent now: %s", words.Plural(o.Published, "event"), o.Untried, cli.SingleSpaced(o.Latest.Cause())),
+				Fix: o.Latest.Remedy().Then("the relay retries them automatically"),
 			}
 		}
 		if o.Waiting == 0 && o.Refused > 0 && o.Refused == o.Behind {
@@ -323,7 +322,7 @@ func (r *Selected) tried(ctx context.Context, numbers []int64) (string, error) {
 		}
 		if o.Waiting == 0 && o.Refused > 0 {
 			return 0, &problem.Error{
-				Code: cli.Findings, Err: fmt.Errorf("%s published, %d refused again: %s", words.Plural(o.Published, "event"), o.Refused-o.Behind, cli.SingleSpaced(o.Detail)),
+				Code: cli.Findings, Err: fmt.Errorf("%s published, %d refused again: %s", words.Plural(o.Published, "event"), o.Refused-o.Behind, cli.SingleSpaced(o.Latest.String())),
 				Fix: problem.Do("%q shows each reason and the command that fixes it", walpost.Status),
 			}
 		}

@@ -116,7 +116,7 @@ func (a *Automatic) recreateSlot(ctx context.Context, r *recovering) error {
 	op := command.Operation{Plan: []string{r.making()}, Reason: stored.AutomaticRecovery, GivesUp: true}
 	return r.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
 		gaps := slices.DeleteFunc(r.gaps, func(g checkpoint.Gap) bool {
-			return !stored.KindOf(g.Reason).OfLostSlot || g.To > 0 && stored.ParseGapProblem(g.Problem).Backfilled
+			return !stored.KindOf(g.Reason).OfLostSlot || g.To > 0 && g.Backfill.Published
 		})
 		if _, err := checkpoint.RequestRefill(ctx, r.Conn, r.Config.Postgres.Slot, gaps, checkpoint.Wanted{}); err != nil {
 			return "", pg.Describe(err)
@@ -171,7 +171,7 @@ func (r *recovering) refuseChoices(ctx context.Context) error {
 		return errors.New("the slot is newer than the server's data, as after a restore")
 	case r.ask() != nil:
 		return errors.New("several gaps are open, and --gap must select among them")
-	case slices.ContainsFunc(r.gaps, func(g checkpoint.Gap) bool { return !g.Only && stored.ParseGapProblem(g.Problem).NeedsFrom }):
+	case slices.ContainsFunc(r.gaps, func(g checkpoint.Gap) bool { return !g.Only && g.Backfill.Outcome == checkpoint.NeedsFrom }):
 		return errors.New("an open gap needs --from")
 	}
 	return r.refuseUnreadable()

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 )
 
 // New returns the command "walpost recover".
@@ -103,9 +104,9 @@ func costText(cost *Cost, unknown string) string {
 // printRecovery gives each text one line: the relay's role writes the words of a gap.
 func printRecovery(w io.Writer, gaps []checkpoint.Gap, lacking string, steps []string) {
 	for _, g := range gaps {
-		_, _ = fmt.Fprintf(w, "gap %d, recorded %s: %s\n", g.ID, g.NotedAt.UTC().Format(time.RFC3339), cli.OneLine(g.String()))
-		if g.Problem != "" {
-			_, _ = fmt.Fprintf(w, "  hint: %s\n", cli.OneLine(g.Hint()))
+		_, _ = fmt.Fprintf(w, "gap %d, recorded %s: %s\n", g.ID, g.NotedAt.UTC().Format(time.RFC3339), cli.OneLine(gaphint.Describe(g)))
+		if g.Backfill.Ended() {
+			_, _ = fmt.Fprintf(w, "  hint: %s\n", cli.OneLine(gaphint.Remedy(g).String()))
 		}
 	}
 	if lacking != "" {

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 )
 
 // confirm closes the selected gaps if all of them are backfilled but unproven. Otherwise it changes nothing.
@@ -29,7 +30,7 @@ func (r *recovering) confirm(ctx context.Context) error {
 	var plan []string
 	for _, g := range r.gaps {
 		if !g.Unproven() {
-			return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("nothing was confirmed: gap %d is not fully backfilled: %s", g.ID, g), Fix: g.Remedy()}
+			return &problem.Error{Code: cli.Decision, Err: fmt.Errorf("nothing was confirmed: gap %d is not fully backfilled: %s", g.ID, gaphint.Describe(g)), Fix: gaphint.Remedy(g)}
 		}
 		plan = append(plan, fmt.Sprintf("close gap %d, which is backfilled, on the confirmation that none of its rows was deleted", g.ID))
 	}

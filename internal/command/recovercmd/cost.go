@@ -17,7 +17,6 @@ import (
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/record/rows"
@@ -114,7 +113,7 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 	}
 	if len(job.Gaps) == 0 && !slices.ContainsFunc(tables.Tables(), job.HasTable) {
 		why := job.Failures[0].Why
-		if stored.ParseGapProblem(stored.Explain(why)).NeedsFrom {
+		if errors.Is(why, backfill.ErrNeedsFrom) {
 			return nil, &backfill.UndecidedError{Doubt: why}
 		}
 		return nil, why

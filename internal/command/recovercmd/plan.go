@@ -19,8 +19,8 @@ import (
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -37,12 +37,12 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 		if len(r.gaps) == 1 && r.gaps[0].Reason == checkpoint.Upgraded {
 			gap = r.gaps[0]
 		}
-		steps = append(steps, r.Textf("leave the gap open: %s", gap.Remedy()))
+		steps = append(steps, r.Textf("leave the gap open: %s", gaphint.Remedy(gap)))
 	}
 	var here []checkpoint.Gap // whose events this server has
 	for _, g := range r.gaps {
 		if g.Reason == checkpoint.OldPrimary {
-			steps = append(steps, r.Textf("leave gap %d open: %s", g.ID, g.Remedy()))
+			steps = append(steps, r.Textf("leave gap %d open: %s", g.ID, gaphint.Remedy(g)))
 		} else {
 			here = append(here, g)
 		}
@@ -91,7 +91,7 @@ func (r *recovering) steps(ctx context.Context) (steps []string) {
 // refuseFrom refuses a time where it would give up rows that are known as never published.
 func (r *recovering) refuseFrom() error {
 	tells := func(g checkpoint.Gap) bool {
-		asked := g.Wanted != checkpoint.Wanted{} || stored.ParseGapProblem(g.Problem).NeedsFrom
+		asked := g.Wanted != checkpoint.Wanted{} || g.Backfill.Outcome == checkpoint.NeedsFrom
 		return !asked && !g.Copied && !g.OfAnyAge() && !g.Manual && g.Reason != checkpoint.KafkaLost && g.Reason != checkpoint.AnotherKafka
 	}
 	if r.wanted.From.IsZero() || len(r.gaps) > 0 && !slices.ContainsFunc(r.gaps, tells) {
@@ -124,7 +124,7 @@ func (r *recovering) making() string {
 // published. Empty: they do, or it cannot be found out now.
 func (r *recovering) lacking(ctx context.Context) string {
 	if !slices.ContainsFunc(r.gaps, func(g checkpoint.Gap) bool {
-		return g.Reason != checkpoint.OldPrimary && (g.Copied || g.PublishedBefore == "" || g.Problem != "")
+		return g.Reason != checkpoint.OldPrimary && (g.Copied || g.PublishedBefore == "" || g.Backfill.Ended())
 	}) {
 		return ""
 	}

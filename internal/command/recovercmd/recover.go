@@ -25,9 +25,9 @@ import (
 	"github.com/walpost/walpost/internal/diagnose/status"
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/slot"
@@ -280,7 +280,7 @@ func (r *recovering) choose() error {
 
 // ask is an error where --gap has to say which gap is meant.
 func (r *recovering) ask() error {
-	done, hint := "published", checkpoint.Gap.Remedy
+	done, hint := "published", gaphint.Remedy
 	if r.flags.GiveUp != "" {
 		done, hint = "given up", func(g checkpoint.Gap) *problem.Remedy {
 			return problem.Run(walpost.GiveUp.With(r.flags.GiveUp).ForGap(g.ID))
@@ -291,7 +291,7 @@ func (r *recovering) ask() error {
 	}
 	list := command.Problems{&problem.Error{Text: fmt.Sprintf("nothing was %s: %d gaps are open; select one with --gap", done, len(r.gaps))}}
 	for _, g := range r.gaps {
-		list = append(list, &problem.Error{Text: fmt.Sprintf("gap %d: %s", g.ID, g), Fix: hint(g)})
+		list = append(list, &problem.Error{Text: fmt.Sprintf("gap %d: %s", g.ID, gaphint.Describe(g)), Fix: hint(g)})
 	}
 	return &problem.Error{Code: cli.Decision, Err: list}
 }
@@ -301,7 +301,7 @@ func (r *recovering) givingUp() (plan []string) {
 		plan = append(plan, r.making())
 	}
 	for _, g := range r.gaps {
-		plan = append(plan, fmt.Sprintf("close gap %d without publishing anything: %s", g.ID, g))
+		plan = append(plan, fmt.Sprintf("close gap %d without publishing anything: %s", g.ID, gaphint.Describe(g)))
 	}
 	plan = append(plan, command.DeletesGivenUp(r.Config)...)
 	return plan
@@ -332,7 +332,7 @@ func (r *recovering) giveUp(ctx context.Context, _ string) (string, error) {
 		}
 	}
 	for _, g := range r.gaps {
-		if _, err := checkpoint.CloseGap(ctx, r.Conn, r.Config.Postgres.Slot, g.ID, stored.GivenUp+r.flags.GiveUp); err != nil {
+		if _, err := checkpoint.CloseGap(ctx, r.Conn, r.Config.Postgres.Slot, g.ID, checkpoint.ClosedGivenUp, r.flags.GiveUp); err != nil {
 			return "", pg.Describe(err)
 		}
 	}
@@ -564,24 +564,23 @@ func (r *recovering) progress(ctx context.Context, p *cli.Progress) (said string
 	}
 	gaps, others := r.split(open)
 	for _, g := range gaps {
-		if !g.Requested && g.Problem != "" {
-			text, _ := g.ProblemParts()
-			return "", false, &problem.Error{Code: cli.Findings, Err: errors.New("the gap stays open: " + text), Fix: g.Remedy()}
+		if !g.Requested && g.Backfill.Ended() {
+			return "", false, &problem.Error{Code: cli.Findings, Err: errors.New("the gap stays open: " + gaphint.DescribeBackfill(g)), Fix: gaphint.Remedy(g)}
 		}
 	}
 	if len(gaps) == 0 {
-		how, err := checkpoint.ClosedBecause(ctx, r.Conn, r.Config.Postgres.Slot)
+		closed, err := checkpoint.LastClosed(ctx, r.Conn, r.Config.Postgres.Slot)
 		if err != nil {
 			return "", false, pg.Describe(err)
 		}
-		how = stored.ParseGapClosing(how).Text
+		how := gaphint.DescribeClosed(closed)
 		if len(others) > 0 {
-			return "", false, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was recorded in the meantime and is still open: %w", how, command.GapProblem(others[0])), Fix: others[0].Remedy()}
+			return "", false, &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s; but another gap was recorded in the meantime and is still open: %w", how, command.GapProblem(others[0])), Fix: gaphint.Remedy(others[0])}
 		}
 		return how + r.inQuarantine(ctx), true, nil
 	}
 	if !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.OutOfReach() }) {
-		return "", false, &problem.Error{Code: cli.Findings, Err: errors.New(gaps[0].String()), Fix: gaps[0].Remedy()}
+		return "", false, &problem.Error{Code: cli.Findings, Err: errors.New(gaphint.Describe(gaps[0])), Fix: gaphint.Remedy(gaps[0])}
 	}
 	if slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return !g.Requested && !g.OutOfReach() }) { // noted since, or more is missing there
 		if _, err := checkpoint.RequestRefill(ctx, r.Conn, r.Config.Postgres.Slot, gaps, r.wanted); err != nil {

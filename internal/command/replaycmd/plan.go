@@ -20,6 +20,7 @@ import (
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/route"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
@@ -337,7 +338,7 @@ func (r *replaying) steps() []string {
 		steps = append(steps, fmt.Sprintf("skip %d events whose rows are too large for PostgreSQL to output as text, such as %s", n, strings.Join(p.tooLarge, ", ")))
 	}
 	for i := range p.gaps {
-		if unseen := p.gaps[i].Unseen(); unseen != "" {
+		if unseen := gaphint.Unseen(p.gaps[i]); unseen != "" {
 			steps = append(steps, fmt.Sprintf("gap %d may have events that this does not publish: %s", p.gaps[i].ID, unseen))
 		}
 		if !r.Source.RecoverPublishes(p.gaps[i]) {

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/diagnose/status"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -161,7 +162,7 @@ func (r *slotRun) published(ctx context.Context, end string) (string, error) {
 	}
 	r.Source.DescribeGaps(gaps)
 	if len(gaps) > 0 {
-		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, command.GapProblem(gaps[0])), Fix: gaps[0].Remedy()}
+		return "", &problem.Error{Code: cli.Findings, Err: fmt.Errorf("the slot is drained up to %s, but %w", end, command.GapProblem(gaps[0])), Fix: gaphint.Remedy(gaps[0])}
 	}
 	q, err := r.Quarantine(ctx)
 	if err != nil {

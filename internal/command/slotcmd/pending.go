@@ -17,7 +17,6 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
@@ -124,7 +123,7 @@ func (r *slotRun) look(ctx context.Context) (err error) {
 	}
 	r.bare, r.foreign = err != nil, !left.Known()
 	r.from = command.SentBefore(r.info, left, end)
-	r.skipped = checkpoint.SkippedWAL{To: r.to, Before: before, Because: stored.GivenUp + r.flags.Reason}
+	r.skipped = checkpoint.SkippedWAL{To: r.to, Before: before, Because: r.flags.Reason}
 	if err := r.lookBehind(ctx, left); err != nil {
 		return err
 	}

@@ -183,7 +183,7 @@ func (r *slotRun) closeInheritedGaps(ctx context.Context) error {
 	gaps, err := checkpoint.OpenGaps(ctx, r.Conn, r.info.Name)
 	for _, g := range gaps {
 		if err == nil && g.Reason == checkpoint.SlotMissing && r.next.reads(g.Entries) {
-			_, err = checkpoint.CloseGap(ctx, r.Conn, r.info.Name, g.ID, "left to "+r.next.String())
+			_, err = checkpoint.CloseGap(ctx, r.Conn, r.info.Name, g.ID, checkpoint.ClosedOtherSlot, "left to "+r.next.String())
 		}
 	}
 	return err

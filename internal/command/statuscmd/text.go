@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/source/startup"
 	"github.com/walpost/walpost/slot"
@@ -195,9 +196,9 @@ func storeRows(t *cli.Table, f *diagnose.Facts) {
 	}
 	for _, g := range f.Gaps {
 		text := g.Reason
-		if g.HasRange() && g.To > 0 {
+		if gaphint.HasRange(g) && g.To > 0 {
 			text += ", " + g.From.String() + " to " + g.To.String()
-		} else if g.HasRange() {
+		} else if gaphint.HasRange(g) {
 			text += ", " + g.From.String() + " to now"
 		}
 		t.Row("gap", fmt.Sprint(g.ID), text)

@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/verify"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -30,7 +31,7 @@ func printVerified(a *command.App, result *Result) error {
 	var fixes []fix
 	for _, g := range gaps {
 		name := strings.TrimSuffix(fmt.Sprintf("gap %d", g.ID), " 0") // 0 is not recorded yet
-		if err := a.Say(name + ": " + cli.OneLine(g.String())); err != nil {
+		if err := a.Say(name + ": " + cli.OneLine(gaphint.Describe(g))); err != nil {
 			return err
 		}
 		fixes = append(fixes, fix{name, result.GapRemedy(g)})

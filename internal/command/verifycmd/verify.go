@@ -17,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/observe/verify"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/mapping"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/internal/source"
 	"github.com/walpost/walpost/internal/wire"
 	"github.com/walpost/walpost/slot/catalog"
@@ -110,10 +111,10 @@ func (r *Result) RecoverFirst() bool {
 // GapRemedy says what to do about one of the gaps.
 func (r *Result) GapRemedy(g checkpoint.Gap) *problem.Remedy {
 	if g.Unproven() && r.Counts[verify.Missing] > 0 {
-		return problem.Do("first publish the missing events").Then("Then, %s", g.Remedy())
+		return problem.Do("first publish the missing events").Then("Then, %s", gaphint.Remedy(g))
 	}
-	if g.Reason == checkpoint.OldPrimary || g.Unseen() != "" || g.Problem != "" {
-		return g.Remedy()
+	if g.Reason == checkpoint.OldPrimary || gaphint.Unseen(g) != "" || g.Backfill.Ended() {
+		return gaphint.Remedy(g)
 	}
 	return r.Source.GapRemedy(g)
 }

@@ -42,16 +42,15 @@ func (d *database) checkOwnTables(ctx context.Context) {
 	}
 	store := d.newStore()
 	defer store.Close(ctx)
-	err := store.Usable(ctx)
+	schema, err := checkpoint.ReadSchema(ctx, d.conn)
+	if err == nil && schema.Outdated() {
+		err = schema.Check()
+	}
+	if err == nil {
+		err = store.Usable(ctx)
+	}
 	if err == nil {
 		d.stored, err = checkpoint.Read(ctx, d.conn, name)
-	}
-	var schema checkpoint.Schema
-	if err == nil {
-		schema, err = checkpoint.ReadSchema(ctx, d.conn)
-	}
-	if schema.LacksOptionalColumns() {
-		o.Seen = "the tables in schema walpost work, and lack optional columns until their owner runs a relay or init"
 	}
 	o.Outcome = d.unlessDenied(err)
 }

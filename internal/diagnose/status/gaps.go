@@ -15,7 +15,6 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/pg"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/slot/catalog"
 	"github.com/walpost/walpost/slot/tablescan"
 )
@@ -29,6 +28,9 @@ func OpenGaps(ctx context.Context, conn *pgx.Conn, name string) (gaps []checkpoi
 	}
 	if !errors.Is(err, checkpoint.ErrNoStore) {
 		return nil, nil, pg.Describe(err)
+	}
+	if checkpoint.IsOutdated(err) {
+		return nil, &pg.Error{Text: "cannot determine whether events are missing in Kafka: walpost's tables are outdated", Fix: checkpoint.OutdatedHint}, nil
 	}
 	if pg.SQLState(err) != pgerrcode.InsufficientPrivilege {
 		return nil, nil, nil
@@ -63,7 +65,7 @@ func (g *Gatherer) expose(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts
 		if gap.Messages || gap.Reason == checkpoint.OldPrimary || gap.Marks != (checkpoint.Marks{}) {
 			continue // transaction ids of this table do not show their rows
 		}
-		if stored.ParseGapProblem(gap.Problem).Backfilled {
+		if gap.Backfill.Published {
 			continue // newer rows are not part of it
 		}
 		var sum diagnose.Exposure

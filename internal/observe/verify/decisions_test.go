@@ -14,8 +14,8 @@ func TestI9DiscardedAndWrittenAgain(t *testing.T) {
 	opt, other := outbox(t)
 	testkit.ExecOn(t, other, `insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
 		select gen_random_uuid(), 'order', n::text, 1, 'E', to_jsonb(n), now() from generate_series(1, 2) n`)
-	testkit.ExecOn(t, other, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, value, is_row, headers, record_time, resolved_by)
-		select $1, 'discarded', '0/0', seq, gen_random_uuid(), '', '', event_id, 'public.outbox_events', 'order', 0, '1', false, '[]', now(), 'ada' from outbox_events`, opt.Slot)
+	testkit.ExecOn(t, other, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, value, is_row, headers, record_time, resolved_by)
+		select $1, 'discarded', '0/0', seq, gen_random_uuid(), '', null, event_id, 'public.outbox_events', 'order', 0, '1', false, '[]', now(), 'ada' from outbox_events`, opt.Slot)
 	opt.InTables = func(_ context.Context, ids []string) (map[string]bool, error) {
 		return map[string]bool{ids[0]: true, ids[len(ids)-1]: true}, nil
 	}

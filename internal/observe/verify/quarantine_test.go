@@ -13,8 +13,8 @@ func TestScansDoNotGrowWithTheQuarantine(t *testing.T) {
 	testkit.ExecOn(t, other, `with added as (
 		insert into outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, occurred_at)
 		select gen_random_uuid(), 'order', n::text, 'Created', '{}', now() from generate_series(1, 4000) n returning *)
-		insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-		select $1, 'topic', '0/1', seq, event_id, '', '', event_id, 'public.outbox_events', 'order', -1, false, '[]', now() from added`, opt.Slot)
+		insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+		select $1, 'topic', '0/1', seq, event_id, '', null, event_id, 'public.outbox_events', 'order', -1, false, '[]', now() from added`, opt.Slot)
 	if report := compare(t, opt); len(report.Counts) != 0 || report.Events != 4000 {
 		t.Errorf("%d events, with the findings %v", report.Events, report.Counts)
 	}

@@ -347,8 +347,8 @@ func TestSharedAndDeleted(t *testing.T) {
 func TestDiscardedAndDeleted(t *testing.T) {
 	t.Parallel()
 	opt, other := outbox(t)
-	testkit.ExecOn(t, other, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time, resolved_by)
-		select $1, 'discarded', '0/0', n, gen_random_uuid(), '', '', n::text, 'public.outbox_events', 'order', 0, false, '[]', now(), 'ada' from generate_series(1, 2) n`, opt.Slot)
+	testkit.ExecOn(t, other, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time, resolved_by)
+		select $1, 'discarded', '0/0', n, gen_random_uuid(), '', null, n::text, 'public.outbox_events', 'order', 0, false, '[]', now(), 'ada' from generate_series(1, 2) n`, opt.Slot)
 	for i, want := range []map[verify.Kind]int64{nil, {verify.Unbalanced: 1}} {
 		line := checkpoint.Cleaned{Oldest: time.Now(), Newest: time.Now()}
 		for _, id := range []string{"1", "2", "3"}[:2+i] { // no operator has discarded the last one
@@ -390,8 +390,8 @@ func TestOrderThatIsNotCompared(t *testing.T) {
 func TestQuarantinedAndDeleted(t *testing.T) {
 	t.Parallel()
 	opt, other := outbox(t)
-	testkit.ExecOn(t, other, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-		select $1, state, '0/0', n, gen_random_uuid(), '', '', n::text, 'public.outbox_events', 'order', 0, false, '[]', now() from unnest(array['discarded', 'refused']) with ordinality s (state, n)`, opt.Slot)
+	testkit.ExecOn(t, other, `insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+		select $1, state, '0/0', n, gen_random_uuid(), '', null, n::text, 'public.outbox_events', 'order', 0, false, '[]', now() from unnest(array['discarded', 'refused']) with ordinality s (state, n)`, opt.Slot)
 	want := []verify.Settled{{What: "discarded", Events: 1}, {What: "quarantined", Events: 1}}
 	line := checkpoint.Cleaned{Oldest: time.Now(), Newest: time.Now()}
 	for _, id := range []string{"1", "2"} { // at first the ledger does not count the row of the refused one

@@ -1,8 +1,7 @@
 // Package stored encodes and decodes the structured strings in walpost's own tables. No other package
-// parses one, in Go or in SQL. Every later release must read what an earlier one wrote, so the formats never change.
+// parses one, in Go or in SQL. A format changes only with a migration.
 //
 //	tables                                 Table
-//	recent                                 LastTransaction, LastRow, GapFlags, CountedTables
 //	counted_in                             StatsPeriod
 //	parts                                  PartitionsSQL
 //	slot                                   Source
@@ -13,13 +12,12 @@
 //	checkpoint.topic                       Templates, Routing
 //	checkpoint_offset.topic_id             TopicID
 //	gap.reason                             GapKind
-//	gap.detail, problem, closed_because    GapDetail, GapProblem, GapClosing
-//	quarantine.detail                      QuarantineDetail
 //	quarantine.committed_at, ordinal       CommitTime, UnplacedOrdinal
 //	replay.at_place                        OrderName
 //	the comment of walpost.checkpoint      VersionComment
 //
 // A column that holds one JSON document is decoded by encoding/json, into a struct of the package that writes it.
+// Failure and LastRow are here because several packages write them.
 //
 // A function whose name ends in SQL returns a part of a statement. Its arguments are SQL expressions, never values.
 // The package has no connection, and imports only from internal/base.

@@ -1,9 +1,6 @@
 package stored
 
-import (
-	"encoding/json"
-	"strings"
-)
+import "strings"
 
 // StatsPeriod is counted_in. It names a period in which the server's statistics only grow, so that two counts can be
 // compared. It is empty if the server does not count what some sessions delete.
@@ -33,36 +30,4 @@ func (p StatsPeriod) Continues(earlier StatsPeriod) bool {
 // StatsPeriodContinuesSQL is the condition of Continues.
 func StatsPeriodContinuesSQL(period, earlier string) string {
 	return `(` + earlier + ` <> '' and starts_with(` + period + ` || ' ', ` + earlier + ` || ' '))`
-}
-
-// CountedTables is the entry of recent that lists the tables whose deletions the column deleted includes. It has the form
-// of a LastRow without a table, which every release keeps and copies into gaps.
-type CountedTables struct {
-	OIDs []uint32 `json:"counted"`
-	// Rows repeats the column deleted. If the two differ, the column was updated without this entry, which is then outdated.
-	Rows int64 `json:"rows"`
-}
-
-const countedTablesPrefix = `{"counted":`
-
-// String returns the entry.
-func (c CountedTables) String() string {
-	entry, _ := json.Marshal(c) // numbers cannot fail
-	return string(entry)
-}
-
-// FindCountedTables returns the tables that recent lists for a count.
-func FindCountedTables(recent []string, rows int64) (oids []uint32, found bool) {
-	for _, entry := range recent {
-		var c CountedTables
-		if strings.HasPrefix(entry, countedTablesPrefix) && json.Unmarshal([]byte(entry), &c) == nil && c.Rows == rows {
-			return c.OIDs, true
-		}
-	}
-	return nil, false
-}
-
-// CountedTablesSQL is an array with the CountedTables entry of recent, or an empty one.
-func CountedTablesSQL(recent string) string {
-	return `array(select entry from unnest(` + recent + `) entry where starts_with(entry, '` + countedTablesPrefix + `'))`
 }

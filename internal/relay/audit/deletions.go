@@ -2,7 +2,7 @@ package audit
 
 import (
 	"context"
-	"slices"
+	"reflect"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/slot/catalog"
@@ -38,11 +39,11 @@ type Deletions struct {
 	Log    *zap.Logger
 
 	countedAt time.Time
-	counted   checkpoint.Deletions // At is zero when it is stored
-	newest    []string             // rows that were read before the transactions in running ended
+	counted   checkpoint.Deletions      // At is zero when it is stored
+	newest    map[string]stored.LastRow // rows that were read before the transactions in running ended
 	running   []string
-	kept      []string          // the newest rows that were stored last
-	numbers   map[string]string // by table, the column that numbers the rows
+	kept      map[string]stored.LastRow // the newest rows that were stored last
+	numbers   map[string]string         // by table, the column that numbers the rows
 }
 
 // Forget drops an unstored count when there is no stream: the next server may count differently.
@@ -84,7 +85,7 @@ func (d *Deletions) Count(ctx context.Context, now time.Time, published *catalog
 // if an open transaction may have rows with lower numbers.
 func (d *Deletions) LastCount(ctx context.Context, published *catalog.Published) *checkpoint.Deletions {
 	newest := d.newestRows(ctx)
-	if len(newest) == 0 || d.counted.At == 0 && slices.Equal(newest, d.kept) {
+	if len(newest) == 0 || d.counted.At == 0 && reflect.DeepEqual(newest, d.kept) {
 		return nil
 	}
 	var running []string
@@ -109,11 +110,11 @@ func (d *Deletions) LastCount(ctx context.Context, published *catalog.Published)
 
 // attachRows decides whether the newest rows can be stored with the current count. A transaction that was open
 // when they were read may have given its rows lower numbers.
-func (d *Deletions) attachRows(newest []string) {
+func (d *Deletions) attachRows(newest map[string]stored.LastRow) {
 	switch {
 	case d.counted.Lately:
 	case d.newest == nil:
-		if !slices.Equal(newest, d.kept) {
+		if !reflect.DeepEqual(newest, d.kept) {
 			d.newest, d.running = newest, d.counted.Running
 		}
 	case d.counted.Ended(d.running):
@@ -139,6 +140,6 @@ func (d *Deletions) numberColumn(ctx context.Context, table string) string {
 	return column
 }
 
-func (d *Deletions) newestRows(ctx context.Context) []string {
+func (d *Deletions) newestRows(ctx context.Context) map[string]stored.LastRow {
 	return d.Rows.numbered(d.Tables(), func(table string) string { return d.numberColumn(ctx, table) })
 }

@@ -54,12 +54,13 @@ func (n *NewestRows) copies() []newestRow {
 }
 
 // numbered gives them; column names the one that has the numbers of a table, empty: there is none.
-func (n *NewestRows) numbered(tables []string, column func(table string) string) (list []string) {
+func (n *NewestRows) numbered(tables []string, column func(table string) string) map[string]stored.LastRow {
+	rows := make(map[string]stored.LastRow)
 	for i, row := range n.copies() { // column may query the server, and the pump takes the mutex for each event
 		if row.relation == nil || i >= len(tables) {
 			continue
 		}
-		last := stored.LastRow{Table: tables[i], Column: column(tables[i]), Says: make(map[string]string)}
+		last := stored.LastRow{Column: column(tables[i]), Says: make(map[string]string)}
 		found, begin := false, 0
 		for at, end := range row.ends {
 			name := row.relation.Columns[at].Name
@@ -75,9 +76,12 @@ func (n *NewestRows) numbered(tables []string, column func(table string) string)
 				last.Number, found = number, err == nil
 			}
 		}
-		if found {
-			list = append(list, last.String())
+		if _, known := rows[tables[i]]; found && !known {
+			rows[tables[i]] = last
 		}
 	}
-	return list
+	if len(rows) == 0 {
+		return nil
+	}
+	return rows
 }

@@ -53,6 +53,9 @@ type Scan struct {
 	AnyProducer bool
 }
 
+// ErrNeedsFrom is the cause of a failure that only an operator's choice of rows resolves.
+var ErrNeedsFrom = errors.New("the rows must be chosen with --from")
+
 // UndecidedError says that nothing shows which rows were published, so an operator has to choose them.
 type UndecidedError struct{ Doubt *problem.Error }
 
@@ -65,7 +68,7 @@ func Prepare(ctx context.Context, plan Plan, rows Rows, opt Options) (*Job, erro
 		return nil, err
 	}
 	j.findUnreadable()
-	recent := j.oldest().Recent
+	recent := j.oldest().LastTransactions
 	if j.fromDump() {
 		recent = nil // transaction ids of another database
 	}
@@ -154,7 +157,7 @@ func (j *Job) narrow(ctx context.Context, t *Table) error {
 	if (j.WasPublished() || j.ofAnyAge() || j.manual()) && j.Wanted.From.IsZero() {
 		return nil // everything that Kafka lacks is wanted
 	}
-	by := tablescan.Narrowing{Rows: j.oldest().Recent, Copied: j.fromDump(), All: j.Wanted.All, From: j.Wanted.From}
+	by := tablescan.Narrowing{Rows: j.oldest().LastRows, Copied: j.fromDump(), All: j.Wanted.All, From: j.Wanted.From}
 	if by.From.IsZero() && slices.ContainsFunc(j.rows.Tables(), func(former *catalog.Definition) bool { return former.Was == t.def.Table }) {
 		// It replaced the table that was published last, so all its rows are newer than that table's anchor.
 		t.Anchored = t.Anchored || t.NeverTruncated
@@ -184,6 +187,7 @@ func (j *Job) refuseIfExpired(ctx context.Context, table *catalog.Definition) er
 	for p, offset := range first {
 		if offset > 0 {
 			return &UndecidedError{&problem.Error{
+				Err: ErrNeedsFrom,
 				Text: fmt.Sprintf("walpost cannot determine which rows of %s were published before: the table was rewritten, or came from a dump, and Kafka has deleted records, such as the first %d of %s/%d",
 					table, offset, p.Topic, p.Number),
 				Fix: chooseRows,
@@ -223,6 +227,7 @@ func (j *Job) refuseIfNewerExpired(ctx context.Context, table *catalog.Definitio
 	for _, name := range cut {
 		if t := topics[name]; t.Unknown != nil || t.Bounded || t.Keeps > 0 && j.opt.Now().Sub(oldest) > t.Keeps {
 			return &UndecidedError{&problem.Error{
+				Err:  ErrNeedsFrom,
 				Text: fmt.Sprintf("walpost cannot determine which rows of %s were published last before the table was dumped or rewritten, and topic %s may have deleted their records by retention", table, name),
 				Fix: chooseRows.
 					Or("if %q succeeded before, and nothing was written since: %q", walpost.Drain, walpost.GiveUp),

@@ -71,7 +71,7 @@ func (*tables) Beyond() string                                  { return "" }
 func (*tables) Emptied(Selection) *problem.Error                { return nil }
 func (*tables) Unread(context.Context) ([]catalog.Table, error) { return nil, nil }
 
-func (s *tables) Anchor(_ context.Context, def *catalog.Definition, recent []string) (tablescan.Anchor, error) {
+func (s *tables) Anchor(_ context.Context, def *catalog.Definition, recent map[string]string) (tablescan.Anchor, error) {
 	s.anchoredBy = recent
 	return s.anchors[def.Name], nil
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
-	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/internal/relay/health"
 )
 
@@ -24,11 +24,10 @@ func (s *Scheduler) Late(open []checkpoint.Gap) error {
 		case late == nil || !awaitsBackfill(g) || !g.Same(*late):
 		case g.Requested && s.olderOpen.Load():
 			return problem.New(lateText, olderHint)
-		case g.Problem != "":
-			cause, _ := g.ProblemParts()
-			return problem.New(lateText+": "+cause, g.Remedy())
+		case g.Backfill.Ended():
+			return problem.New(lateText+": "+gaphint.DescribeBackfill(g), gaphint.Remedy(g))
 		default:
-			return problem.New(lateText, g.Remedy())
+			return problem.New(lateText, gaphint.Remedy(g))
 		}
 	}
 	return nil
@@ -53,5 +52,5 @@ func (s *Scheduler) isOvertaken(g checkpoint.Gap) bool {
 
 // awaitsBackfill reports whether a gap's events are yet to be published from a table.
 func awaitsBackfill(g checkpoint.Gap) bool {
-	return !g.Messages && !g.OutOfReach() && !stored.ParseGapProblem(g.Problem).Backfilled
+	return !g.Messages && !g.OutOfReach() && !g.Backfill.Published
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/slot/catalog"
 )
 
@@ -73,37 +74,34 @@ func (e Evidence) Judge() Verdict {
 		why = counterReset
 
 	case c.Valid && !c.Delayed && c.BusyPID == "":
-		return Verdict{Proof: "PostgreSQL has counted no deleted row since the gap began"}
+		return Verdict{Outcome: checkpoint.Proven, Proof: "PostgreSQL has counted no deleted row since the gap began"}
 
 	case c.Delayed && c.Valid:
 		why = "PostgreSQL 14 does not count deleted rows reliably"
 	case !c.Valid:
 		why = counterReset
 	case !e.Declared || c.Counted:
-		return Verdict{Unproven: true, Doubt: &problem.Error{
-			Text: "the session with PID " + c.BusyPID + stored.Unreported,
-			Fix:  problem.Do("wait: the relay checks again when that transaction has ended").Or("Or, %s", confirmHint),
-		}}
+		return e.unproven(checkpoint.AwaitsTransaction, "the session with PID "+c.BusyPID+" is in a long transaction and has not reported its deletions yet")
 	}
 	switch {
 	case c.Counted:
 		return e.doubtDeletion(why + ", and rows were deleted from the outbox before")
 	case e.Declared && (!e.FromDump || e.anchored() && !e.WasPublished):
-		return Verdict{Proof: stored.OnDeclaration}
-	case e.FromDump:
-		return Verdict{Unproven: true, Doubt: &problem.Error{Text: why, Fix: confirmHint}}
+		return Verdict{Outcome: checkpoint.Declared, Proof: checkpoint.OnDeclaration}
 	}
-	return Verdict{Unproven: true, Doubt: &problem.Error{Text: why, Fix: confirmHint.Then("Set retention.only_walpost_deletes to answer this in advance")}}
+	return e.unproven(checkpoint.Unproven, why)
+}
+
+func (e Evidence) unproven(outcome checkpoint.BackfillOutcome, why string) Verdict {
+	return Verdict{Outcome: outcome, Doubt: &problem.Error{Text: why, Fix: gaphint.ForUnproven(outcome, e.FromDump)}}
 }
 
 const counterReset = "PostgreSQL's count of deleted rows was interrupted, as by a crash, a failover, a restore, an upgrade or a dropped table"
 
-var confirmHint = problem.If("only walpost deletes outbox rows", "nothing is missing: %q", walpost.Confirm)
-
 // doubtDeletion is the verdict after a counted deletion.
 func (e Evidence) doubtDeletion(what string) Verdict {
 	if e.Declared {
-		what += stored.VoidDeclaration
+		return Verdict{Outcome: checkpoint.DeclarationVoid, Doubt: ask("%s, which voids retention.only_walpost_deletes: events may be missing", what)}
 	}
 	return Verdict{Doubt: ask("%s: events may be missing", what)}
 }
@@ -119,12 +117,11 @@ func (e Evidence) anchored() bool {
 
 // ask is a doubt that only an operator can resolve.
 func ask(format string, args ...any) *problem.Error {
-	return &problem.Error{
-		Text: fmt.Sprintf(format, args...),
-		Fix: problem.Do("compare Kafka with the application's data, then close the gap with %q",
-			walpost.GiveUp),
-	}
+	return &problem.Error{Text: fmt.Sprintf(format, args...), Fix: compareHint}
 }
+
+// compareHint, like all remedies, never has --give-up in its first step.
+var compareHint = problem.Do("compare Kafka with the application's data").Or("then close the gap with %q", walpost.GiveUp)
 
 // count is a reading of the server's statistics.
 type count struct {

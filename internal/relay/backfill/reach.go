@@ -48,10 +48,12 @@ func (v Verdict) withBeyond(beyond string) Verdict {
 	}
 	doubt := &problem.Error{
 		Text: "the connector also publishes " + beyond + ", which walpost cannot backfill: those of the gap may be missing",
-		Fix:  problem.Do("compare their topics with the application's data, and have the application write again what is missing; then close the gap with %q", walpost.GiveUp),
+		Fix: problem.Do("compare their topics with the application's data, and have the application write again what is missing").
+			Or("then close the gap with %q", walpost.GiveUp),
 	}
-	if v.Doubt != nil && !v.Unproven { // giving up answers both doubts, so the operator must see both
-		doubt = &problem.Error{Text: v.Doubt.Text + "; " + doubt.Text, Fix: v.Doubt.Remedy()}
+	if v.Doubt != nil && !v.Unproven() { // giving up answers both doubts, so the operator must see both
+		v.Doubt = &problem.Error{Text: v.Doubt.Text + "; " + doubt.Text, Fix: v.Doubt.Remedy()}
+		return v
 	}
 	return Verdict{Gaps: v.Gaps, Summary: v.Summary, Doubt: doubt}
 }
@@ -70,7 +72,7 @@ func (j *Job) swappedTables() *problem.Error {
 	}
 	doubt := &problem.Error{
 		Text: "any event written to another table that had the name " + strings.Join(replaced, " or ") + " for a while was not backfilled",
-		Fix:  problem.If("there is such a table", "publish its rows: %s; then %q", strings.Join(inserts, "; "), walpost.GiveUp),
+		Fix:  problem.If("there is such a table", "publish its rows: %s", strings.Join(inserts, "; ")).Or("then %q", walpost.GiveUp),
 	}
 	if len(others) > 0 {
 		doubt.Text += ": " + strings.Join(unique(others), ", ") + " may have had that name"
@@ -133,7 +135,7 @@ func (j *Job) namesakes(ctx context.Context, name, why string) (*problem.Error, 
 	}
 	return &problem.Error{
 		Text: name + " " + why + ", and " + strings.Join(names, ", ") + " may have had its name before: it is published, has the columns of an outbox, and was not read",
-		Fix:  problem.If("its rows are unpublished", "copy them: %s; then %q", strings.Join(inserts, "; "), walpost.GiveUp),
+		Fix:  problem.If("its rows are unpublished", "copy them: %s", strings.Join(inserts, "; ")).Or("then %q", walpost.GiveUp),
 	}, nil
 }
 
@@ -162,7 +164,7 @@ func (j *Job) gonePartitions(ctx context.Context) (*problem.Error, error) {
 			dropped = append(dropped, g.Name)
 		}
 	}
-	doubt := &problem.Error{Fix: problem.Do("compare Kafka with the application's data, then close the gap with %q", walpost.GiveUp)}
+	doubt := &problem.Error{Fix: compareHint}
 	switch {
 	case len(attach) > 0:
 		doubt.Text = "partitions were detached, and their rows were not backfilled"
@@ -243,7 +245,7 @@ func (j *Job) unconfiguredTable(ctx context.Context, gap checkpoint.Gap, table s
 	switch {
 	case len(others) > 0: // naming it here too would publish all its events twice
 		doubt.Text += ", and the relay with " + checkpoint.RelayFlags(others[0].Slot) + " reads it now"
-		doubt.Fix = problem.Do("if that relay has published all its rows written since the gap began, or they are not needed: %q", walpost.GiveUp)
+		doubt.Fix = compareHint.Next().Or("if that relay has published all its rows written since the gap began, or they are not needed: %q", walpost.GiveUp)
 	case known:
 		doubt.Fix = problem.Do("add the table to the configuration (--table %s), restart walpost, and run %q, which publishes all its rows that Kafka lacks (--plan shows them first)",
 			shell.Quote(name), walpost.Recover).

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/pg/stored"
 )
 
 // recheckInterval is how often a Recheck reads the statistics while a gap waits for a transaction.
@@ -21,15 +20,15 @@ type Recheck struct {
 
 // transactionWait is one gap's wait for the transactions that were open at the first reading after its backfill.
 type transactionWait struct {
-	problem string // identifies that backfill
-	busy    []string
-	busyAt  time.Time // the first reading, or the last one that found any of them open
+	backfill time.Time // identifies that backfill
+	busy     []string
+	busyAt   time.Time // the first reading, or the last one that found any of them open
 }
 
 // Poll is called regularly, and returns the new verdicts. published are the OIDs of the outbox tables.
 func (r *Recheck) Poll(ctx context.Context, opt Options, open []checkpoint.Gap, published []uint32, declared bool) (verdicts []Verdict, err error) {
 	gaps := slices.DeleteFunc(slices.Clone(open), func(g checkpoint.Gap) bool {
-		return !g.Unproven() || !stored.ParseGapProblem(g.Problem).AwaitsTransaction
+		return !g.Unproven() || g.Backfill.Outcome != checkpoint.AwaitsTransaction
 	})
 	if len(gaps) == 0 || opt.Now().Sub(r.readAt) < recheckInterval {
 		return nil, nil
@@ -44,8 +43,8 @@ func (r *Recheck) Poll(ctx context.Context, opt Options, open []checkpoint.Gap, 
 	waits := make(map[int64]transactionWait)
 	for _, gap := range gaps {
 		wait := r.waits[gap.ID]
-		if wait.problem != gap.Problem {
-			wait = transactionWait{problem: gap.Problem, busy: now.Busy, busyAt: r.readAt}
+		if !wait.backfill.Equal(gap.Backfill.At) {
+			wait = transactionWait{backfill: gap.Backfill.At, busy: now.Busy, busyAt: r.readAt}
 		}
 		if now.StillBusy(wait.busy) != "" {
 			wait.busyAt = r.readAt
@@ -57,7 +56,7 @@ func (r *Recheck) Poll(ctx context.Context, opt Options, open []checkpoint.Gap, 
 		plan := Plan{Gaps: []checkpoint.Gap{gap}}
 		v := Evidence{Counter: count{Deletions: now}.counterOf(plan), WasPublished: plan.WasPublished(), Declared: declared}.Judge()
 		v.Gaps = plan.Gaps
-		v.Summary = stored.ParseGapProblem(gap.Problem).Summary
+		v.Summary = gap.Backfill
 		verdicts = append(verdicts, v)
 	}
 	r.waits = waits

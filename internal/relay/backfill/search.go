@@ -65,7 +65,8 @@ func (j *Job) planSearch(ctx context.Context) error {
 			if why != "" {
 				j.Unread[s.table] = &problem.Error{
 					Text: "nothing was sent from " + s.table + ", because its rows may have been published before, and " + why,
-					Fix:  problem.Do("%q publishes the rows that it does not find in Kafka; %s leaves out older ones", walpost.RecoverAll, stored.FromTime),
+					Fix:  problem.Do("%q publishes the rows that it does not find in Kafka; --from TIME leaves out older ones", walpost.RecoverAll),
+					Err:  ErrNeedsFrom,
 				}
 				continue
 			}
@@ -136,7 +137,7 @@ func (j *Job) wasStreamed(table stored.Table, open []checkpoint.Gap) bool {
 	if j.ofAnyAge() || !lists(j.oldest()) {
 		return false
 	}
-	undecided := slices.ContainsFunc(open, func(g checkpoint.Gap) bool { return Limited(g) && g.Problem != "" && awaitsBackfill(g) && lists(g) })
+	undecided := slices.ContainsFunc(open, func(g checkpoint.Gap) bool { return Limited(g) && g.Backfill.Ended() && awaitsBackfill(g) && lists(g) })
 	return !undecided && (j.hasOlder[table.OID] || !Replaces(j.oldest().Entries, table))
 }
 

@@ -48,7 +48,7 @@ type Snapshot interface {
 // Rows is a snapshot of rows that may be missing from Kafka. tablescan.Snapshot documents most methods.
 type Rows interface {
 	Snapshot
-	Anchor(ctx context.Context, table *catalog.Definition, recent []string) (tablescan.Anchor, error)
+	Anchor(ctx context.Context, table *catalog.Definition, recent map[string]string) (tablescan.Anchor, error)
 	Narrow(ctx context.Context, table *catalog.Definition, by tablescan.Narrowing) (tablescan.Narrowed, error)
 	Above(ctx context.Context, table string) (string, error)
 	Written(ctx context.Context, oid, name string, asked bool) (written, known bool, err error)

@@ -47,7 +47,7 @@ func (j *Job) separateUnread() {
 		case Limited(g) && len(g.Dropped) > 0 && (!read || j.Wanted == checkpoint.Wanted{} && !g.FromDump()):
 			j.Failures = append(j.Failures, Failure{g, &problem.Error{
 				Text: g.Dropped[0] + " was dropped before its backfill, so its events may be missing",
-				Fix:  problem.If("they are needed", "have the application write them again; then %q", walpost.GiveUp),
+				Fix:  problem.If("they are needed", "have the application write them again").Or("then %q", walpost.GiveUp),
 			}})
 		case len(unread) == 0:
 			rest = append(rest, g)

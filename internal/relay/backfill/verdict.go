@@ -1,10 +1,13 @@
 package backfill
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
@@ -17,26 +20,24 @@ import (
 // Verdict ends a backfill for some of its gaps. Either Proof or Doubt is set.
 type Verdict struct {
 	Gaps    []checkpoint.Gap
-	Summary stored.Summary
+	Summary checkpoint.Backfill        // only the counts
+	Outcome checkpoint.BackfillOutcome // empty for a Doubt without a code of its own
 	Proof   string
 	Doubt   *problem.Error
-	// Unproven says that every row is published, and that Doubt is only why the delete counter proves nothing.
-	Unproven bool
 }
 
-// Stored returns the gaps' closed_because after a proof, and otherwise their problem. The backfill covers the WAL up to upTo.
-func (v Verdict) Stored(upTo uint64) string {
-	switch {
-	case v.Unproven:
-		return v.Summary.Unproven(upTo, v.Doubt)
-	case v.Doubt != nil:
-		return v.Summary.With(stored.Explain(v.Doubt))
-	case v.Proof == stored.OnDeclaration:
-		return v.Summary.With("the gap is " + v.Proof)
-	case v.Summary.Scope != "":
-		return v.Summary.With("the gap is closed: " + v.Proof)
+// Unproven reports whether every row is published, and Doubt is only why the delete counter proves nothing.
+func (v Verdict) Unproven() bool { return checkpoint.Backfill{Outcome: v.Outcome}.LacksOnlyProof() }
+
+// Stored returns the result to store with the gaps. The backfill covers the WAL up to upTo.
+func (v Verdict) Stored(upTo pglogrepl.LSN) checkpoint.Backfill {
+	b := checkpoint.Backfill{Outcome: cmp.Or(v.Outcome, checkpoint.Doubtful), Published: true, Events: v.Summary.Events, Rows: v.Summary.Rows, From: v.Summary.From, Proof: v.Proof}
+	if v.Unproven() {
+		b.UnprovenTo, b.Error = upTo, &stored.Failure{Text: v.Doubt.Text} // the remedy follows from the outcome
+	} else if v.Doubt != nil {
+		b.Error = stored.FailureOf("", v.Doubt)
 	}
-	return v.Summary.With("the gap is closed, and none of its events is missing: " + v.Proof)
+	return b
 }
 
 // ProvesAllTables reports whether the verdict is a proof that is not limited to some tables.
@@ -48,7 +49,7 @@ func (v Verdict) ProvesAllTables() bool {
 type Conclusion struct {
 	opt      Options
 	tables   []uint32
-	summary  stored.Summary
+	summary  checkpoint.Backfill
 	declared bool
 	verdicts []Verdict      // those that need no count
 	parts    []*Job         // the rest
@@ -62,12 +63,10 @@ type Conclusion struct {
 func (j *Job) Conclude(ctx context.Context, result Result, declared bool) (_ *Conclusion, err error) {
 	c := &Conclusion{
 		opt: j.opt, tables: append(catalog.OIDsOf(j.rows.Tables()), oidsOfGaps(j.Gaps...)...), declared: declared,
-		summary: stored.Summary{Events: result.Published, Rows: result.Rows}, beyond: j.rows.Beyond(),
+		summary: checkpoint.Backfill{Events: int64(result.Published), Rows: int64(result.Rows), From: j.Wanted.From}, beyond: j.rows.Beyond(),
 	}
-	if from := j.Wanted.From; from.IsZero() {
+	if j.Wanted.From.IsZero() {
 		c.noRows = j.topicsWithoutRows(result)
-	} else {
-		c.summary.Scope = " from " + from.UTC().Format(time.RFC3339) + " on (older rows were skipped by --from)"
 	}
 	for _, part := range j.split() {
 		doubt, err := part.outOfReach(ctx)
@@ -105,8 +104,8 @@ func (c *Conclusion) Verdicts(ctx context.Context) ([]Verdict, error) {
 		v := Evidence{
 			Tables: part.tables, Counter: now.counterOf(part.Plan), WasPublished: part.WasPublished(), FromDump: part.fromDump(), Declared: c.declared,
 		}.Judge()
-		if c.noRows != nil && (v.Doubt == nil || v.Unproven) {
-			v = Verdict{Doubt: c.noRows}
+		if c.noRows != nil && (v.Doubt == nil || v.Unproven()) {
+			v = Verdict{Outcome: checkpoint.NeedsReplay, Doubt: c.noRows}
 		}
 		v.Gaps = part.Gaps
 		v.Summary = c.summary
@@ -149,8 +148,8 @@ func (j *Job) topicsWithoutRows(result Result) *problem.Error {
 		return nil
 	}
 	return &problem.Error{
-		Text: stored.NoRows + continuity.NameTopics(without) + " now, as after a change of the topic template: the events that Kafka has lost there are still missing",
-		Fix: problem.Do("%q names them, and the replay that publishes them to the current topics; after that, or if they are not wanted: %q",
-			walpost.VerifyNow, walpost.GiveUp),
+		Text: "no row belongs to " + continuity.NameTopics(without) + " now, as after a change of the topic template: the events that Kafka has lost there are still missing",
+		Fix: problem.Do("%q names them, and the replay that publishes them to the current topics", walpost.VerifyNow).
+			Or("after that, or if they are not wanted: %q", walpost.GiveUp),
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/silence"
 	"github.com/walpost/walpost/internal/base/walpost"
-	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 )
 
 // Store is the part of checkpoint.Store that holds gaps.
@@ -92,17 +92,17 @@ func (b *Book) Note(gap checkpoint.Gap) {
 	}
 	b.unwritten = append(b.unwritten, gap)
 	for i := range b.open {
-		if gap.Lengthened && same(b.open[i]) && !stored.ParseGapProblem(b.open[i].Problem).Backfilled {
+		if gap.Lengthened && same(b.open[i]) && !b.open[i].Backfill.Published {
 			b.open[i].To = gap.To
 		}
 	}
 	b.mu.Unlock()
 	if !gap.Lengthened {
-		hint := gap.Remedy()
+		hint := gaphint.Remedy(gap)
 		if gap.Refillable() && !gap.Polled && !gap.Messages {
 			hint = problem.Do("run %q unless the relay backfills the gap automatically", walpost.Recover)
 		}
-		b.opt.Log.Error("events may be missing in Kafka", zap.String("reason", gap.Reason), zap.Stringer("detail", stored.ParseGapDetail(gap.Detail)),
+		b.opt.Log.Error("events may be missing in Kafka", zap.String("reason", gap.Reason), zap.String("detail", gap.Detail),
 			zap.Stringer("from_lsn", gap.From), zap.Stringer("to_lsn", gap.To), zap.Stringer("hint", hint))
 	}
 }

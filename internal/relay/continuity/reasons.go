@@ -3,6 +3,7 @@ package continuity
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pglogrepl"
 
@@ -17,6 +18,7 @@ import (
 // SlotGone returns the gap of a slot that is gone. It begins at the stored checkpoint, not at the relay's
 // own position, because the server may have been restored. The next slot gives it an end.
 func SlotGone(stored *checkpoint.Checkpoint, reason, detail string) checkpoint.Gap {
+	detail = strings.Replace(detail, `" does not exist`, `" did not exist`, 1) // the gap outlasts that
 	return checkpoint.Gap{From: max(stored.LSN, stored.Began), Reason: reason, Detail: detail, PublishedBefore: stored.PublishedBefore}
 }
 
@@ -108,11 +110,11 @@ func RowsDeleted(to pglogrepl.LSN, detail string) checkpoint.Gap {
 // KafkaMoved returns the gap for everything published to an earlier cluster. An operator decides on it:
 // after a planned move, consumers must not get years of rows again.
 func KafkaMoved(before, now string, to pglogrepl.LSN, open []checkpoint.Gap) checkpoint.Gap {
-	detail := stored.KafkaMoved(before, now)
 	return checkpoint.Gap{
-		To: to, Reason: checkpoint.AnotherKafka, Detail: detail,
+		To: to, Reason: checkpoint.AnotherKafka, KafkaBefore: before, KafkaAfter: now,
+		Detail: "earlier events are in the Kafka cluster " + before + ", and this one is " + now,
 		// A gap between two other clusters may have been closed meanwhile, so only this one is extended.
-		Lengthened: slices.ContainsFunc(open, func(g checkpoint.Gap) bool { return g.Reason == checkpoint.AnotherKafka && g.Detail == detail }),
+		Lengthened: slices.ContainsFunc(open, func(g checkpoint.Gap) bool { return g.KafkaBefore == before && g.KafkaAfter == now }),
 	}
 }
 

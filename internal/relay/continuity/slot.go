@@ -119,7 +119,7 @@ func (b *Prior) unproven(found slot.Found) (bool, error) {
 	case b.Alone() && b.LostQuarantine == 0 && found.Slot <= max(b.MaxConfirmed, b.BackfilledTo):
 		// It was this process, or it has read all rows since. A backfill's claim alone says nothing of the slot.
 		return false, nil
-	case c.SavedAt.IsZero(): // schema version 1 has no saved_at
+	case c.SavedAt.IsZero(): // a checkpoint that was upgraded from version 1
 		return false, nil
 	case b.gapKnown(found):
 		return false, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/kafka/client"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/slot"
 )
 
@@ -232,12 +233,12 @@ var UnwrittenGapHint = problem.Do("If the next relay does not report the gap, %q
 // gapFault describes the first gap that lacks more than a proof, or else the first gap.
 func (s *Snapshot) gapFault() *fault {
 	gap := s.Gaps[max(0, slices.IndexFunc(s.Gaps, func(g checkpoint.Gap) bool { return !g.Unproven() }))]
-	hint := gap.Remedy()
+	hint := gaphint.Remedy(gap)
 	if gap.ID == 0 && s.CheckpointOff != nil {
 		hint = problem.Do("the gap is recorded only in this process's memory, and %q needs the checkpoint, which is off: %s",
 			walpost.Recover, s.CheckpointOff.Append(UnwrittenGapHint))
 	}
-	return newFault(GapCode(gap), gap.String(), hint)
+	return newFault(GapCode(gap), gaphint.Describe(gap), hint)
 }
 
 // GapCode returns the code of an open gap's finding.

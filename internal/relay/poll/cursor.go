@@ -96,7 +96,7 @@ func RenameSQL(name string, table catalog.Table) string {
 const createSQL = `with made as (
 insert into walpost.poll_cursor (source, outbox, mark_column, system_identifier, database_oid, done_snapshot, position)
 select %s, %s, %s, %s, oid, %s,
-       1 + (select coalesce(trunc(max(lsn - '0/0') / 8) * 8 + %d, 0) from walpost.checkpoint where slot = %[1]s and lsn > '0/0')
+       1 + (select coalesce(max(lsn - '0/0') + %d, 0) from walpost.checkpoint where slot = %[1]s and lsn > '0/0')
   from pg_database where datname = current_database()
 on conflict do nothing returning *),
 `
@@ -105,7 +105,7 @@ on conflict do nothing returning *),
 //
 // If a checkpoint shows that the cursor existed before, the rows that were waiting become a gap (I9); the relay records
 // that gap if the checkpoint is another server's. The new positions are far from the old ones, which quarantined events
-// keep. The first is never 5 modulo 8, which older builds take for a position that a relay has confirmed.
+// keep.
 func CreateSQL(name string, table catalog.Table, marks, systemID string) string {
 	start := "pg_current_snapshot()"
 	if marks != "" {

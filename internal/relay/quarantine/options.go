@@ -8,6 +8,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/silence"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/sink"
 )
@@ -40,9 +41,9 @@ type Store interface {
 	Published(ctx context.Context, ids []int64, because string) error
 	Found(ctx context.Context, ids []int64) error
 	Unreleased(ctx context.Context, ids []int64, in time.Duration) error
-	NotTried(ctx context.Context, ids []int64, head int64, why string) error
+	NotTried(ctx context.Context, ids []int64, head int64, why *stored.Failure) error
 	TryAgain(ctx context.Context, topic string, most int) error
-	SetTopicReason(ctx context.Context, topic, reason, detail string) error
+	SetTopicReason(ctx context.Context, topic, reason string, refusal *stored.Failure) error
 	TopicsAfter(ctx context.Context, topic string) ([]string, error)
 	Orphans(context.Context) error
 	Reorder(context.Context) error

@@ -117,7 +117,7 @@ func (p *publisher) buildRecord(ctx context.Context, entry *checkpoint.Quarantin
 	refused := *entry
 	refused.State = checkpoint.StateRefused
 	refused.Reason = reasonOf(err)
-	refused.Detail = explained(err)
+	refused.Refusal = failureOf(refused.Reason, err)
 	refused.RetryAt = time.Time{}
 	return nil, false, errors.Join(err, p.opt.Store.Keep(ctx, []checkpoint.Quarantined{refused}))
 }
@@ -236,7 +236,7 @@ func (p *publisher) markUnsent(ctx context.Context, rel *release, cause error) e
 		return p.opt.Store.Unreleased(ctx, rel.ids, 0)
 	}
 	if rel.groups[0].All { // the first entry carries the cause for the whole topic
-		if err := p.opt.Store.NotTried(ctx, rel.ids[:1], 0, explained(cause)); err != nil || len(rel.ids) == 1 {
+		if err := p.opt.Store.NotTried(ctx, rel.ids[:1], 0, failureOf("", cause)); err != nil || len(rel.ids) == 1 {
 			return err
 		}
 		return p.opt.Store.Unreleased(ctx, rel.ids[1:], noRetry)
@@ -248,7 +248,7 @@ func (p *publisher) markUnsent(ctx context.Context, rel *release, cause error) e
 	if !slices.ContainsFunc(rel.entries, func(e checkpoint.Quarantined) bool { return e.State != checkpoint.StateBehind }) {
 		blocker = rel.ids[0]
 	}
-	return p.opt.Store.NotTried(ctx, rel.ids, blocker, explained(cause))
+	return p.opt.Store.NotTried(ctx, rel.ids, blocker, failureOf("", cause))
 }
 
 func idsOf(list []checkpoint.Quarantined) []int64 {

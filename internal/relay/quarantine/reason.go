@@ -1,6 +1,7 @@
 package quarantine
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -28,12 +29,14 @@ func reasonOf(cause error) string {
 	return health.NotMappable
 }
 
-// explained returns an error's text with its hint.
-func explained(err error) string {
+// failureOf returns an error with its hint, or with general advice. The code of a row's error is its reason.
+func failureOf(code string, err error) *stored.Failure {
 	if errors.Is(err, checkpoint.ErrRowMissing) {
-		return stored.Explain(checkpoint.ErrRowMissing)
+		err = checkpoint.ErrRowMissing
 	}
-	return stored.Explain(problem.WithHint(err, health.RemedyOf(err)))
+	f := sink.FailureOf(problem.WithHint(err, health.RemedyOf(err)))
+	f.Code = cmp.Or(code, f.Code)
+	return f
 }
 
 // retryIn is the delay before an automatic retry, for reasons that a change of the topic's settings can fix. Zero

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
@@ -48,7 +49,10 @@ func reconcile(entries *checkpoint.InQuarantine, f kafkaFacts) plan {
 		}
 		p.openAtStart[e.Digest] = e.ID
 		if tooLarge(&e) {
-			e.Detail = stored.AfterCrash(e.Detail)
+			if !e.Refusal.Is(stored.RelayExited) {
+				e.Refusal = stored.FailureOf(stored.RelayExited, problem.New(
+					"a relay ended while it published this event, perhaps for want of memory. Before that: "+e.Refusal.Cause(), e.Refusal.Remedy()))
+			}
 			e.RetryAt = time.Time{}
 			p.oversized = append(p.oversized, e)
 		} else {

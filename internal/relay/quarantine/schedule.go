@@ -78,7 +78,7 @@ func (s *schedule) relabelLostTopics(ctx context.Context, summary *checkpoint.Qu
 		}
 		done[r.Topic] = true
 		if err := continuity.CallStore(ctx, func(ctx context.Context) error {
-			return s.opt.Store.SetTopicReason(ctx, r.Topic, sink.RecordsLost, sink.RecordsLostDetail)
+			return s.opt.Store.SetTopicReason(ctx, r.Topic, sink.RecordsLost, sink.RecordsLostRefusal)
 		}); err != nil {
 			s.log.Debug("cannot update the reason of quarantined events", zap.String("topic", r.Topic), zap.Error(err))
 		}

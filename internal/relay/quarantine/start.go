@@ -102,6 +102,9 @@ func (s *Starter) requireEmpty(ctx context.Context) error {
 	if err == nil && summary.Events > 0 {
 		return notEmptyError(summary.Events)
 	}
+	if checkpoint.IsOutdated(err) {
+		return s.term.CheckHidden(ctx, err)
+	}
 	if errors.Is(err, checkpoint.ErrNoStore) {
 		return nil
 	}

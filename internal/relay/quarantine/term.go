@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -50,7 +51,7 @@ type Term interface {
 
 // Sink is the part of sink.Kafka that blocks keys and topics, and publishes released events.
 type Sink interface {
-	Refuse(ctx context.Context, r *sink.Record, reason, detail string) error
+	Refuse(ctx context.Context, r *sink.Record, refusal *stored.Failure) error
 	Delivered(*sink.Record) bool
 	DeliveredDigest(digest [16]byte) bool
 	HasDigest(digest [16]byte) bool

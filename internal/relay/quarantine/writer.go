@@ -41,7 +41,7 @@ func (w *Writer) On() bool { return w.on.Load() }
 
 // Refuse hands the sink a row that yields no record, to be quarantined for this cause.
 func (w *Writer) Refuse(ctx context.Context, r *sink.Record, cause error) error {
-	return w.sink.Refuse(ctx, r, reasonOf(cause), explained(cause))
+	return w.sink.Refuse(ctx, r, failureOf(reasonOf(cause), cause))
 }
 
 // SettleTopic waits until the topic's records in flight are delivered or quarantined.
@@ -115,7 +115,7 @@ type batch struct {
 func (w *Writer) addEntry(b *batch, e *sink.Quarantined) {
 	name := eventName(w.translator, e.Record, e.Row)
 	entry := checkpoint.Quarantined{
-		State: checkpoint.State(e.Scope), Reason: e.Reason, Detail: e.Detail, Row: e.Row, EventID: name.ID,
+		State: checkpoint.State(e.Scope), Reason: e.Reason, Refusal: e.Refusal, Row: e.Row, EventID: name.ID,
 		Topic: e.Topic, Partition: e.Partition, Key: e.Key, Value: e.Value, Headers: slices.Clone(e.Headers), Time: e.Time,
 		Unplaced: w.polls && w.unlimited.Load(),
 	}

@@ -48,13 +48,13 @@ func TestErasure(t *testing.T) {
 			p.write(kind, id, 2)
 			p.write(kind, id, 1)
 			p.published()
-			p.exec(`update walpost.checkpoint set recent = '{}'`)
+			p.exec(`update walpost.checkpoint set last_transactions = '{}', last_rows = '{}'`)
 		}, map[Kept]int64{deletable: 2, Last: 1}},
 		"another aggregate is last": {func(p *place) {
 			p.write(kind, id, 2)
 			p.write(kind, "other", 1)
 			p.published()
-			p.exec(`update walpost.checkpoint set recent = '{}'`)
+			p.exec(`update walpost.checkpoint set last_transactions = '{}', last_rows = '{}'`)
 		}, map[Kept]int64{deletable: 2}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -12,8 +12,8 @@ func TestI9MissingTopic(t *testing.T) {
 	p.old("order", 5)
 	p.published()
 	p.exec(`insert into walpost.checkpoint_offset (slot, topic, partition, log_offset) values ($1, 'order', 0, 5), ($1, 'empty', 0, 0)`, p.slot)
-	p.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-		values ($1, 'topic', '0/0', 1, gen_random_uuid(), 'UNKNOWN_TOPIC_OR_PARTITION', '', 'x', 'public.outbox_events', 'invented', 0, false, '[]', now())`, p.slot)
+	p.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+		values ($1, 'topic', '0/0', 1, gen_random_uuid(), 'UNKNOWN_TOPIC_OR_PARTITION', null, 'x', 'public.outbox_events', 'invented', 0, false, '[]', now())`, p.slot)
 	for _, step := range []struct {
 		set  string
 		kept bool

@@ -151,8 +151,8 @@ func TestPaddedIDs(t *testing.T) {
 	p.exec("alter table outbox_events disable trigger user")
 	p.exec("update outbox_events set code = 'a' || aggregate_id")
 	p.published()
-	p.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-		values ($1, 'refused', '0/0', 1, gen_random_uuid(), '', '', 'a2  ', '', '', 0, false, '[]', now())`, p.slot)
+	p.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+		values ($1, 'refused', '0/0', 1, gen_random_uuid(), '', null, 'a2  ', '', '', 0, false, '[]', now())`, p.slot)
 	for _, held := range []string{"a3", "a4  "} { // as an operator writes it, and as Kafka has it
 		if _, err := checkpoint.AddRetentionHold(t.Context(), p.conn, checkpoint.RetentionHold{AggregateType: "order", Aggregate: held}); err != nil {
 			t.Fatal(err)
@@ -178,8 +178,8 @@ func TestQuarantineWithoutIDs(t *testing.T) {
 	p := newPlace(t, 0)
 	p.old("order", 5)
 	p.published()
-	p.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-		values ($1, 'refused', '0/0', 1, gen_random_uuid(), '', '', '', 'public.outbox_events', 'order', 0, false, '[]', now())`, p.slot)
+	p.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+		values ($1, 'refused', '0/0', 1, gen_random_uuid(), '', null, '', 'public.outbox_events', 'order', 0, false, '[]', now())`, p.slot)
 	if diff := cmp.Diff(map[Kept]int64{deletable: 5}, counts(p.sweep(true))); diff != "" {
 		t.Errorf("events have ids (-want +got):\n%s", diff)
 	}

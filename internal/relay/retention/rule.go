@@ -176,7 +176,7 @@ func (s *Sweeper) look(ctx context.Context, t *Table) (r rule, err error) {
 			return r, nil
 		}
 		r.gaps = append(r.gaps, full(g.PublishedBefore))
-		for _, last := range g.Recent {
+		if last, known := g.LastTransactions[t.Def.String()]; known {
 			r.last = append(r.last, short(last))
 		}
 	}

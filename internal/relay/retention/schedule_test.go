@@ -61,7 +61,7 @@ func newPeriodic(t *testing.T) *periodic {
 func (p *periodic) write(rows int, age string) {
 	p.exec(insertOld, "order", rows, age)
 	p.published()
-	p.exec("update walpost.checkpoint set recent = '{}'")
+	p.exec("update walpost.checkpoint set last_transactions = '{}', last_rows = '{}'")
 }
 
 // expect sweeps once, and checks the counts.

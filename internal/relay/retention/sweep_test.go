@@ -138,8 +138,8 @@ func counts(r *Result) map[Kept]int64 {
 func TestRule(t *testing.T) {
 	t.Parallel()
 	aside := func(t *testing.T, p *place, state, aggregateID string) {
-		p.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-			select $1, $2, '0/0', 1, gen_random_uuid(), '', '', event_id::text, '', '', 0, false, '[]', now() from outbox_events where aggregate_id = $3`, p.slot, state, aggregateID)
+		p.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+			select $1, $2, '0/0', 1, gen_random_uuid(), '', null, event_id::text, '', '', 0, false, '[]', now() from outbox_events where aggregate_id = $3`, p.slot, state, aggregateID)
 	}
 	hold := func(t *testing.T, p *place, h checkpoint.RetentionHold) {
 		if _, err := checkpoint.AddRetentionHold(t.Context(), p.conn, h); err != nil {
@@ -182,7 +182,7 @@ func TestRule(t *testing.T) {
 			p.old("order", 5)
 			p.old("order", 2)
 			p.published()
-			p.exec("update walpost.checkpoint set recent = '{}'") // it has published from other tables since
+			p.exec("update walpost.checkpoint set last_transactions = '{}', last_rows = '{}'") // it has published from other tables since
 		}, map[Kept]int64{deletable: 5, Last: 2}},
 		"a gap": {func(t *testing.T, p *place) {
 			p.old("order", 5)
@@ -341,7 +341,7 @@ func TestWraparound(t *testing.T) {
 		t.Errorf("before the relay has run (-want +got):\n%s", diff)
 	}
 	p.published()
-	p.exec("update walpost.checkpoint set recent = '{}'") // the newest row is looked for when nothing is recent
+	p.exec("update walpost.checkpoint set last_transactions = '{}', last_rows = '{}'") // the newest row is looked for when nothing is recent
 	p.old("order", 3)
 	if diff := cmp.Diff(map[Kept]int64{deletable: 5, Last: 4, Unpublished: 3}, counts(p.sweep(false))); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
@@ -453,7 +453,7 @@ func TestI9DeletedWithoutARelay(t *testing.T) {
 func TestI9GapMeanwhile(t *testing.T) {
 	t.Parallel()
 	gap := func(p *place) {
-		p.exec(`insert into walpost.gap (slot, from_lsn, reason, detail) values ('another', '0/1', 'kafka_lost', '')`)
+		p.exec(`insert into walpost.gap (slot, from_lsn, reason, description) values ('another', '0/1', 'kafka_lost', '')`)
 	}
 	for name, meanwhile := range map[string]func(*place){
 		"gap": gap,
@@ -502,7 +502,7 @@ func TestI9GapMeanwhile(t *testing.T) {
 		p.old("order", 5)
 		p.published()
 		p.exec(`create function note() returns event_trigger language plpgsql as $$ begin
-			insert into walpost.gap (slot, from_lsn, reason, detail) values ('another', '0/1', 'kafka_lost', ''); end $$`)
+			insert into walpost.gap (slot, from_lsn, reason, description) values ('another', '0/1', 'kafka_lost', ''); end $$`)
 		p.exec(`create event trigger note on sql_drop execute function note()`)
 		before := p.rows()
 		if r := p.sweep(false); len(r.Dropped) > 0 || r.Blocked == "" || p.rows() != before {
@@ -595,8 +595,8 @@ func TestChangedEvents(t *testing.T) {
 	p := newPlace(t, 0)
 	p.old("order", 2)
 	p.exec(insertOld, "order", 1, "1 hour")
-	p.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, value, is_row, headers, record_time, resolved_by)
-		select $1, 'published', '0/1', row_number() over (), gen_random_uuid(), '', '', event_id, 'public.outbox_events', 'order', -1, 'changed', false, '[{"name": "id"}]', now(), 'anna' from outbox_events`, p.slot)
+	p.exec(`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, value, is_row, headers, record_time, resolved_by)
+		select $1, 'published', '0/1', row_number() over (), gen_random_uuid(), '', null, event_id, 'public.outbox_events', 'order', -1, 'changed', false, '[{"name": "id"}]', now(), 'anna' from outbox_events`, p.slot)
 	p.published()
 	if r := p.sweep(false); r.Deleted.Rows != 2 {
 		t.Fatalf("%+v", r)

@@ -83,7 +83,7 @@ func (r *Reader) former(ctx context.Context, conn *pgx.Conn, tables []*catalog.D
 	for _, g := range gaps {
 		if g.FromDump() {
 			err = pg.WithTimeout(ctx, conn, 0, func() error {
-				former, err = tablescan.Former(ctx, conn, r.Config.Postgres.Publication, tables, g.Recent, int(r.Config.Relay.MaxEventBytes))
+				former, err = tablescan.Former(ctx, conn, r.Config.Postgres.Publication, tables, g.LastRows, int(r.Config.Relay.MaxEventBytes))
 				return err
 			})
 			return former, err

@@ -115,7 +115,7 @@ select c.slot as name, s.slot_name is not null or (c.slot = any (@cursors::text[
        exists (select from walpost.gap g where g.slot = c.slot and closed_at is null) as open_gaps,
        exists (select from walpost.quarantine q where q.slot = c.slot and state in ('refused', 'behind', 'topic')) as quarantined,
        (select coalesce(max(coalesce(closed_at, clock_timestamp())), 'epoch') from walpost.gap g
-         where g.slot = c.slot and (` + stored.BackfilledSQL("closed_because") + `) is not true) as last_doubt,
+         where g.slot = c.slot and (` + checkpoint.FilledSQL + `) is not true) as last_doubt,
        coalesce(l.at, 'epoch') as start_at, coalesce(l.arguments[1], '0/0') as start_lsn, coalesce(l.arguments[2], '') as start_xid,
        l.plan as beside, (l.outcome = 'reader created') is true as created
   from walpost.checkpoint c

@@ -47,6 +47,28 @@ func Install(ctx context.Context, cfg *pgx.ConnConfig, d Desired) (*Report, erro
 	if err != nil {
 		return nil, err
 	}
+	if state.own.outdated && d.hasOwnTables() {
+		return upgradeFirst(ctx, conn, d, state.own.migration)
+	}
+	return Apply(ctx, conn, d, steps)
+}
+
+// upgradeFirst upgrades outdated tables before it plans the rest, which depends on their checkpoints and gaps.
+func upgradeFirst(ctx context.Context, conn *Conn, d Desired, migration string) (*Report, error) {
+	step := newStep(creating, "checkpoint", "walpost.checkpoint")
+	step.State, step.sql = Upgraded, []string{migration}
+	if _, err := Apply(ctx, conn, d, []Step{step}); err != nil {
+		return nil, err
+	}
+	state, err := Observe(ctx, conn, d)
+	if err != nil {
+		return nil, err
+	}
+	state.own.renumber = true // reports the tables as upgraded
+	steps, err := Plan(d, state)
+	if err != nil {
+		return nil, err
+	}
 	return Apply(ctx, conn, d, steps)
 }
 
@@ -162,6 +184,8 @@ func failed(doing string, err error) error {
 	case pgerrcode.InsufficientPrivilege:
 		e.Kind = catalog.ErrDenied
 		e.Fix = problem.Do("run the output of %q as the owner of the tables, with the CREATE privilege on the database", walpost.InitPrint)
+	case pgerrcode.ObjectInUse:
+		e.Kind = catalog.ErrInUse
 	case pgerrcode.LockNotAvailable: // the server's hint names the other session
 		e.Fix = problem.Plain(cmp.Or(cause.Hint, "another session holds a lock on the table: run the command again once the lock is released"))
 	}
@@ -172,7 +196,7 @@ func failed(doing string, err error) error {
 func (a *applier) rolledBack(doing string, err error) error {
 	err = failed(doing, err)
 	e, ok := catalog.Definite(err)
-	if ok && !a.committed && (e.Kind == catalog.ErrDenied || pg.SQLState(err) == pgerrcode.LockNotAvailable) {
+	if ok && !a.committed && (e.Kind == catalog.ErrDenied || e.Kind == catalog.ErrInUse || pg.SQLState(err) == pgerrcode.LockNotAvailable) {
 		e.Fix = problem.Do("nothing was changed; %s", e.Remedy())
 		return e
 	}

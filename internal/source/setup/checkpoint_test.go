@@ -39,7 +39,7 @@ func TestRunUpgradesTheCheckpoint(t *testing.T) {
 			}
 		}
 		// As logical replication leaves them on the new server.
-		s.exec(t, "app", "insert into walpost.gap (id, slot, from_lsn, reason, detail) overriding system value values (7, 'orders', '0/1', 'slot_moved', '')")
+		s.exec(t, "app", "insert into walpost.gap (id, slot, from_lsn, reason, description) overriding system value values (7, 'orders', '0/1', 'slot_moved', '')")
 		for _, state := range []Outcome{Upgraded, Unchanged} {
 			if r, err := Install(t.Context(), cfg, opt); err != nil || r.Items[2].State != state {
 				t.Errorf("with numbers that the sequence does not know: %+v, %v; want %s", r, twoLines(err), state)

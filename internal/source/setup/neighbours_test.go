@@ -23,8 +23,8 @@ func TestQuarantineOfACursor(t *testing.T) {
 			"update walpost.checkpoint set lsn = '0/9', system_identifier = (select system_identifier::text from pg_control_system()), "+
 				`publication = format('{"Name": "poll", "Insert": true, "Tables": [{"Schema": "public", "Name": "outbox_events", "OID": %s}]}', 'outbox_events'::regclass::oid), `+
 				"tables = array['outbox_events'::regclass::oid || ' public.outbox_events']",
-			`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-			 values ('walpost.poll', 'refused', '7/8', 1, gen_random_uuid(), '', '', 'a', '', 't', 0, false, '[]', now())`)
+			`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+			 values ('walpost.poll', 'refused', '7/8', 1, gen_random_uuid(), '', null, 'a', '', 't', 0, false, '[]', now())`)
 		opt := options("walpost")
 		opt.Checkpoint = true
 		conn, err := pg.Connect(t.Context(), cfg, "walpost/test")
@@ -75,8 +75,8 @@ func TestCursorTakesQuarantine(t *testing.T) {
 		s.exec(t, "app",
 			"insert into walpost.checkpoint (slot, lsn, system_identifier, timeline, kafka_cluster) select 'dropped', '0/9', system_identifier, 1, '' from walpost.checkpoint where slot = 'walpost.poll'",
 			"update walpost.checkpoint set tables = array['outbox_events'::regclass::oid || ' public.outbox_events']",
-			`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, detail, event_id, source_table, topic, partition, is_row, headers, record_time)
-			 select slot, 'refused', '0/8', 1, gen_random_uuid(), '', '', slot, '', 't', 0, false, '[]', now() from unnest(array['walpost.poll', 'dropped']) slot`,
+			`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
+			 select slot, 'refused', '0/8', 1, gen_random_uuid(), '', null, slot, '', 't', 0, false, '[]', now() from unnest(array['walpost.poll', 'dropped']) slot`,
 			"delete from walpost.poll_cursor where source = 'walpost.poll'")
 		conn, err := pg.Connect(t.Context(), cfg, "walpost/test")
 		must.OK(t, err)

@@ -19,6 +19,7 @@ type ownTablesState struct {
 	exist     bool   // the checkpoint's tables exist
 	remains   bool   // at least one of the relay's tables exists
 	lacking   bool   // the checkpoint or the quarantine was dropped, or never created
+	outdated  bool   // the tables lack a migration, and none was dropped
 	migration string // upgrades older or incomplete tables
 	renumber  bool   // a sequence would yield an id that is taken
 }
@@ -42,7 +43,7 @@ func (o *observer) readOwnTables(ctx context.Context) error {
 	if err == nil {
 		err = o.primary.QueryRow(ctx, "select "+checkpoint.Signed).Scan(&signed)
 	}
-	s.migration = schema.Migration()
+	s.migration, s.outdated = schema.Migration(), schema.Outdated() && !s.lacking
 	if !signed {
 		s.migration = strings.Join(checkpoint.Upgrade(), ";\n")
 	}

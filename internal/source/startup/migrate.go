@@ -2,11 +2,14 @@ package startup
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/internal/relay/job"
 )
@@ -18,6 +21,7 @@ const migrateTimeout = 10 * time.Second
 const (
 	migrationUnchecked = iota // the tables have not been read; the next session tries
 	migrationFailed           // as on a lock; MigrationJob tries again, so that delivery does not wait
+	migrationBlocked          // by an older relay, or the role does not own the tables; each session and MigrationJob try again
 	migrationSettled          // the tables are up to date, or only "walpost init" can help
 )
 
@@ -25,7 +29,8 @@ const (
 // outdated. The relay then publishes without a checkpoint until they are upgraded (I10). It reports whether
 // it may have locked or changed the tables.
 func (c *Checks) migrate(ctx context.Context, state int32) (touched bool) {
-	if c.migration.Load() != state || c.ReadOnly {
+	was := c.migration.Load()
+	if was != state && was != migrationBlocked || c.ReadOnly {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, migrateTimeout)
@@ -36,6 +41,11 @@ func (c *Checks) migrate(ctx context.Context, state int32) (touched bool) {
 	}
 	outdated := after.Check()
 	switch {
+	case after.Outdated() && (err == nil || pg.SQLState(err) == pgerrcode.ObjectInUse):
+		if c.migration.Swap(migrationBlocked) != migrationBlocked {
+			c.Log.Warn("walpost's tables are not up to date", zap.Error(errors.Join(outdated, err)), zap.Stringer("hint", problem.RemedyOf(outdated)))
+		}
+		return false
 	case outdated != nil && err != nil:
 		c.Log.Warn("cannot upgrade walpost's tables; retrying", zap.Error(err), zap.Stringer("hint", problem.RemedyOf(outdated)))
 		c.migration.Store(migrationFailed)

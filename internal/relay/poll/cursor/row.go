@@ -98,7 +98,7 @@ const saveSQL = `update walpost.poll_cursor set lease_until = %s, done_snapshot 
 
 // updateSQL returns the statement that stores the row. Entries reuse two columns of the windows: window_seq for
 // their digests, and window_at for the time since which the first entry has been the first. A tally follows the
-// windows' positions, where a release that does not maintain it ignores and removes it.
+// windows' positions.
 func (r *Row) updateSQL(tally *Tally, leaseUntil, condition string) string {
 	ends := array(r.Windows, func(w Window) string { return `"` + string(w.End.Snapshot) + `"` })
 	times := array(r.Windows, func(w Window) string { return `"` + timestamp(w.End.At) + `"` })
