@@ -130,6 +130,7 @@ func TestDeletedRows(t *testing.T) {
 		"truncate of published rows":     {0, steps(truncate, publish, insert(2))},
 		"truncate, then a rollback":      {0, steps(truncate, publish, stop, rollBack, start)},
 		"rollback and a rewrite":         {0, steps(rollBack, run("vacuum full outbox_events"))},
+		"both, after a new numbering":    {0, steps(truncate, run("truncate outbox_events restart identity"), publish, insert(2), publish, rollBack, purge(4))},
 		"late commit": {0, steps(func(p *purged) {
 			tx := p.begin()
 			p.insert(1)

@@ -59,10 +59,8 @@ func (d *deletionWatch) resume(tally *cursor.Tally, published int64) {
 		d.known = true
 		d.deleted = tally.Deleted
 		d.files = tally.Files
+		d.lastRow = tally.LastRow
 		d.accountFor(max(tally.Number, published))
-		if tally.LastRow <= d.high { // a higher row was read, but not published
-			d.lastRow = tally.LastRow
-		}
 	}
 }
 
@@ -79,6 +77,9 @@ func (d *deletionWatch) tally() *cursor.Tally {
 
 // accountFor excludes the numbers up to last from later checks.
 func (d *deletionWatch) accountFor(last int64) {
+	if d.lastRow > last { // that row was read but not published, or the sequence was restarted
+		d.lastRow = 0
+	}
 	d.base = last
 	d.high = last
 	d.seen = 0
