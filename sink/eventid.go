@@ -1,10 +1,6 @@
 package sink
 
-import (
-	"bytes"
-
-	"github.com/walpost/walpost/internal/kafka/dedup"
-)
+import "github.com/walpost/walpost/internal/kafka/dedup"
 
 // TextIDHeader follows the header id where that holds the bytes of a bytea column. It has the id as PostgreSQL prints
 // it, which is the form that the quarantine stores and that finds the row.
@@ -22,15 +18,4 @@ func EventID(headers []Header) []byte {
 		return headers[i].Value
 	}
 	return nil
-}
-
-// longID is the length from which an id does not end a key by chance.
-const longID = 16
-
-// keyHasID reports whether a record's key has the value of its event id. A converter may have put the key into JSON, or
-// after a binary prefix.
-func keyHasID(r *Record) bool {
-	id := bytes.Trim(EventID(r.Headers), `"`)
-	before, found := bytes.CutSuffix(bytes.TrimRight(r.Key, `"}`), id)
-	return found && (len(id) >= longID || len(before) == 0 || bytes.ContainsAny(before[len(before)-1:], `":`))
 }

@@ -107,8 +107,7 @@ func (p *replay) match(r *Record) bool {
 	kind := p.reuse.kindOf(r.Tag)
 	c := dedup.Candidate{
 		Content: r.content(), Partition: r.Partition, Time: r.Time, Dated: r.Dated,
-		ReusedID: kind == ReusedIDs || kind <= DistinctIDs && keyHasID(r), IDMayRecur: kind != UniqueIDs,
-		Exact: p.exact, SlotAhead: p.slotAhead, MustSend: p.isSentBehind(r),
+		ReusedID: p.reuse.Affects(r), Exact: p.exact, SlotAhead: p.slotAhead, MustSend: p.isSentBehind(r),
 	}
 	if !p.fromTables {
 		c.Committed = committed

@@ -1,5 +1,7 @@
 package sink
 
+import "maps"
+
 // IDKind is what is known about a table's event ids. It decides whether equal content proves the same event (I11).
 type IDKind uint8
 
@@ -29,7 +31,10 @@ func (r Reuse) kindOf(tag Tag) IDKind {
 }
 
 // Affects reports whether other events of a record's table can have the same id and content.
-func (r Reuse) Affects(tag Tag) bool { return r.kindOf(tag) == ReusedIDs }
+func (r Reuse) Affects(record *Record) bool {
+	kind := r.kindOf(record.Tag)
+	return kind == ReusedIDs || kind <= DistinctIDs && record.content().KeyHasID()
+}
 
 // HasCopies reports whether the deduplication scan has found events that may come again.
 func (k *Kafka) HasCopies() bool {
@@ -38,13 +43,19 @@ func (k *Kafka) HasCopies() bool {
 	return k.replay.active()
 }
 
-// ExpectReuse restricts the copies that count. It must be called after Recover, before any record is submitted or looked up.
-func (k *Kafka) ExpectReuse(r Reuse) {
+// ExpectReuse restricts the copies that count, and returns r as corrected by the scan. It must be called after Recover, before
+// any record is submitted or looked up.
+func (k *Kafka) ExpectReuse(r Reuse) Reuse {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.replay.reuse = r
-	recurring := k.replay.matcher.Index().HasRecurringEvents()
-	for _, kind := range r {
-		k.replay.ambiguous = k.replay.ambiguous || kind == ReusedIDs || recurring && kind != UniqueIDs
+	scanned := k.replay.matcher.Index()
+	k.replay.reuse = maps.Clone(r)
+	for source, kind := range r {
+		if kind != UniqueIDs && scanned.HasRecurringEvents() {
+			kind = ReusedIDs
+		}
+		k.replay.reuse[source] = kind
+		k.replay.ambiguous = k.replay.ambiguous || kind == ReusedIDs || kind <= DistinctIDs && scanned.HasIDsInKeys()
 	}
+	return k.replay.reuse
 }

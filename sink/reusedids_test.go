@@ -93,9 +93,10 @@ func TestI11SignsOfReuse(t *testing.T) {
 
 			r := newRig(t, c, func(o *Options) { o.AwaitRecovery = true }).start(t)
 			must.OK(t, r.Recover(r.ctx, Recovery{Offsets: map[Partition]int64{{Topic: "t"}: 0}, Producers: []Producer{predecessor}, Exact: test.exact}))
-			r.ExpectReuse(Reuse{0: test.kind})
-			if want := test.kind == UniqueIDs || len(test.others) < len(recurring); r.HasDigest(Digest(resent)) != want {
-				t.Errorf("found by its digest: %t", !want)
+			reuse := r.ExpectReuse(Reuse{0: test.kind})
+			distinct := test.isCopy && !test.exact // the quarantine cannot rely on exact offsets
+			if found := r.HasDigest(Digest(resent)); found != distinct || reuse.Affects(resent) == distinct {
+				t.Errorf("found by its digest: %t; its id counts as reused: %t", found, reuse.Affects(resent))
 			}
 			r.submit(t, resent)
 			r.until(t, "acked", func() bool { return r.ackedTotal() == 1 })
@@ -123,8 +124,10 @@ func TestKeyHasID(t *testing.T) {
 		{"7", "order-7", false},
 		{"90", uuid, false},
 		{uuid, "", false},
+		{"", "", false},
+		{"{" + uuid + "}", "{" + uuid + "}", true},
 	} {
-		if got := keyHasID(event(test.id, test.key, "v", 1)); got != test.want {
+		if got := event(test.id, test.key, "v", 1).content().KeyHasID(); got != test.want {
 			t.Errorf("id %s, key %q: %t", test.id, test.key, got)
 		}
 	}

@@ -281,7 +281,7 @@ func (l *left) Progress(uint64) sink.Progress {
 
 func (l *left) HasCopies() bool { return false }
 
-func (l *left) ExpectReuse(sink.Reuse) {}
+func (l *left) ExpectReuse(r sink.Reuse) sink.Reuse { return r }
 
 func (l *left) ScanSettled(uint64) bool { return false }
 

@@ -61,7 +61,7 @@ type Kafka interface {
 	AdmitScanned(context.Context, *sink.Recovery, map[sink.Partition]int64)
 	Recover(context.Context, sink.Recovery) error
 	HasCopies() bool
-	ExpectReuse(sink.Reuse)
+	ExpectReuse(sink.Reuse) sink.Reuse
 	ReplayOver(commit uint64)
 
 	Blocking(on bool)

@@ -32,7 +32,7 @@ func (t *term) expectReuse(ctx context.Context, from origin, entries *checkpoint
 		reuse = sink.Reuse{0: sink.ReusedIDs} // the tables without an entry count alike
 	}
 	t.allowOlderCopies(reuse, reloaded)
-	t.kafka.ExpectReuse(reuse)
+	reuse = t.kafka.ExpectReuse(reuse)
 	t.quarantine.ExpectReuse(reuse)
 	return nil
 }

@@ -134,7 +134,7 @@ func (e *Estimate) compare(ctx context.Context, plan backfill.Plan, store backfi
 		if route.LacksSchema(e.Translator) || ids.Redundant != (codec.SchemaIDs{}) {
 			row.digest = hasher.SumWithout(route.ContentOf(r), ids.All)
 		}
-		if reuse.Affects(r.Tag) {
+		if reuse.Affects(r) {
 			row.digest = dedup.Digest{} // no record has it: the backfill sends the row whatever Kafka has
 		}
 		list, topics[r.Topic] = append(list, row), true

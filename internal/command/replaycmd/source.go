@@ -256,7 +256,7 @@ func (s *Source) decided(ctx context.Context, name checkpoint.EventName, state c
 	if c != nil {
 		row = s.Decisions.Row(name, c, rec)
 	}
-	row.ReusedID = s.Reuse.Affects(rec.Tag)
+	row.ReusedID = s.Reuse.Affects(rec)
 	decision, err := s.Decisions.LookupOrDrop(ctx, s.Store, row)
 	switch {
 	case err != nil:

@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
@@ -37,6 +38,22 @@ func ContentOf(topic string, r *codec.Record) Content {
 
 // HasID reports whether the record is an event. Others, such as heartbeats, can be equal without being duplicates.
 func (c Content) HasID() bool { return hasHeader(c.Headers, IDHeader) }
+
+// longID is the length from which an id does not end a key by chance.
+const longID = 16
+
+// KeyHasID reports whether the key has the value of the event id. A converter may have put the key into JSON, or after a
+// binary prefix.
+func (c Content) KeyHasID() bool {
+	for i := range c.Headers {
+		if c.Headers[i].Name == IDHeader {
+			id := bytes.Trim(c.Headers[i].Value, `"}`)
+			before, found := bytes.CutSuffix(bytes.TrimRight(c.Key, `"}`), id)
+			return found && len(id) > 0 && (len(id) >= longID || len(before) == 0 || bytes.ContainsAny(before[len(before)-1:], `":`))
+		}
+	}
+	return false
+}
 
 // isRelayedEvent reports whether a record is an event as a relay publishes it.
 func isRelayedEvent(r *codec.Record) bool {

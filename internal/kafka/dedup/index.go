@@ -29,6 +29,7 @@ type Index struct {
 	seed    maphash.Seed
 
 	recurring bool // see HasRecurringEvents
+	idsInKeys bool // see HasIDsInKeys
 }
 
 // NewIndex returns an empty Index.
@@ -69,6 +70,9 @@ func (x *Index) Len() int {
 // HasRecurringEvents reports whether one of this installation's sessions has written two equal records. A session writes
 // no event twice, so the application reuses ids. It is false for a nil Index.
 func (x *Index) HasRecurringEvents() bool { return x != nil && x.recurring }
+
+// HasIDsInKeys reports whether some record's key has the value of its event id. It is false for a nil Index.
+func (x *Index) HasIDsInKeys() bool { return x != nil && x.idsInKeys }
 
 // DigestOf returns the digest under which the index has the copies of c, if it has any.
 func (x *Index) DigestOf(h *Hasher, c Content) Digest {

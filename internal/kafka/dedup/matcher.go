@@ -17,8 +17,6 @@ type Candidate struct {
 	RowWritten time.Time
 	// ReusedID says that other events can have the same id and content, so that no copy is known to be this one's.
 	ReusedID bool
-	// IDMayRecur says that nothing proves the id unique. It counts as ReusedID if Index.HasRecurringEvents.
-	IDMayRecur bool
 	// Exact says that every own record of the scan belongs to an event that comes again. Such a record is a copy
 	// whatever its id and timestamp.
 	Exact bool

@@ -196,6 +196,7 @@ type entry struct {
 	key           keyHash
 	time          time.Time
 	transactional bool
+	keyHasID      bool
 	marker        codec.Marker
 }
 
@@ -222,6 +223,7 @@ func (s *Survey) scanPartition(ctx context.Context, t *Tail, p Partition, first 
 			}
 			e.digest, e.alias = t.opt.digests(hasher, ContentOf(p.Topic, r), t.opt.Own[r.Producer.ID])
 			e.key = t.Index.hashKey(p.Topic, r.Key)
+			e.keyHasID = ContentOf(p.Topic, r).KeyHasID()
 			e.time = r.Time
 		}
 		entries = append(entries, e)
@@ -287,6 +289,7 @@ func (t *Tail) addEvent(p Partition, e entry, own bool) {
 		_ = t.opt.sought.Take(e.digest) || t.opt.sought.Take(e.alias)
 		return
 	}
+	t.Index.idsInKeys = t.Index.idsInKeys || e.keyHasID
 	earlier := t.Index.newest.find(cmp.Or(t.Index.aliases[e.alias], e.digest))
 	session := codec.Producer{ID: e.ProducerID, Epoch: e.epoch}
 	switch {

@@ -26,8 +26,7 @@ func (x *Index) proves(found newestCopy, c *Candidate) bool {
 	if c.Exact && x.runs.isOwn(found.run) && !x.doubled[found.key] {
 		return !c.SlotAhead || !x.predatesRow(found, c)
 	}
-	reused := c.ReusedID || c.IDMayRecur && x.recurring
-	return !reused && !x.predatesRow(found, c)
+	return !c.ReusedID && !x.predatesRow(found, c)
 }
 
 // predatesRow reports whether a record is older than the event's row, and so belongs to an earlier row.

@@ -193,7 +193,7 @@ func schemaIDDoubt(row Row) *event.Reject {
 func reusedIDDoubt(name checkpoint.EventName) *event.Reject {
 	return &event.Reject{
 		EventID: name.ID, Table: name.Table,
-		Text: "an operator has discarded an event with this id and content; the id has no unique index, so this may be another event",
+		Text: "an operator has discarded an event with this id and content; the table's ids can recur, so this may be another event",
 		Fix: problem.If("the earlier decision is about this row too", "run %q", walpost.Discard).
 			Else("Otherwise publish it with %q", walpost.RetryEvent),
 	}

@@ -64,7 +64,7 @@ func (x *Index) Handled(t *decoder.Transaction, ordinal uint32) bool {
 // know. A snapshot or backfill may have brought it first, and a polled row comes again if its mark is removed. isRow
 // means that r is a row that yielded no record.
 func (x *Index) MayBeDecided(r *sink.Record, isRow bool) bool {
-	if x.polls && !x.reuse.Affects(r.Tag) {
+	if x.polls && !x.reuse.Affects(r) {
 		return true
 	}
 	if len(x.fromTable) == 0 {
@@ -88,7 +88,7 @@ func (x *Index) ApplyDecision(ctx context.Context, c *decoder.Change, r *sink.Re
 		subject = x.decisions.Row(name, c, r)
 	}
 	subject.MayBeNew = x.polls
-	subject.ReusedID = x.reuse.Affects(r.Tag)
+	subject.ReusedID = x.reuse.Affects(r)
 	decision, err := x.decisions.Lookup(ctx, timedStore{x.opt.Store}, subject)
 	if decision.Dropped && subject.ReusedID && !isRow {
 		err = reusedIDDoubt(name)

@@ -39,6 +39,24 @@ func TestI11EqualRowsGetOwnEntries(t *testing.T) {
 	}
 }
 
+// TestI11KeyWithTheID checks that an event whose key has its id's value is not merged with an equal entry.
+func TestI11KeyWithTheID(t *testing.T) {
+	t.Parallel()
+	for key, want := range map[string]int64{aggregateID: 0, "another": 7} {
+		var k keeping
+		q, r := reusingKeeper(t)
+		q.ExpectReuse(sink.Reuse{0: sink.DistinctIDs})
+		*q.opt = Options{Store: &k, MaxEvents: 10, MaxBytes: 1000}
+		r.Key = []byte(key)
+		r.Tag = sink.Tag{Tx: q.tracker.Begin(10, time.Now()), Commit: 10, Ordinal: 1}
+		q.setOpenAtStart(map[[16]byte]int64{sink.Digest(r): 7})
+		must.OK(t, q.Keep(t.Context(), []sink.Quarantined{{Record: r}}))
+		if got := k.list[0].There; got != want {
+			t.Errorf("key %s: merged with entry %d, want %d", key, got, want)
+		}
+	}
+}
+
 // TestI11DiscardOfAnEqualEvent checks that an equal polled row is a new event, and that one from a table is a question.
 func TestI11DiscardOfAnEqualEvent(t *testing.T) {
 	t.Parallel()

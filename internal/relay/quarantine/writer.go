@@ -131,7 +131,7 @@ func (w *Writer) addEntry(b *batch, e *sink.Quarantined) {
 			entry.Committed = w.tracker.CommitTime(e.Tag.Tx)
 			b.order.place(&entry, positionOf(e.Record))
 		}
-		if !w.reuse.Affects(e.Tag) {
+		if !w.reuse.Affects(e.Record) {
 			entry.There = w.findOpen(b, &entry, e)
 		} else if w.isFromTable(e.Record) { // the store would take equal events without a position for one
 			entry.Ordinal = stored.UnplacedOrdinal(e.Tag.Commit, e.Tag.Ordinal)
