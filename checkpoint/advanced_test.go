@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -69,7 +70,7 @@ func TestI9AdvancedKeepsWhatTellsOfDeletions(t *testing.T) {
 	claim(t, s, "first")
 	keep := func(rows int64, newest string) {
 		t.Helper()
-		must.OK(t, s.KeepDeleted(t.Context(), checkpoint.Deletions{Rows: rows, In: "a life", Parts: "[]", Newest: []string{`{"table": "public.outbox", "number": ` + newest + `}`}}))
+		must.OK(t, s.KeepDeleted(t.Context(), checkpoint.Deletions{Rows: rows, In: "a life", Parts: "[]", Newest: map[string]stored.LastRow{"public.outbox": {Column: newest}}}))
 	}
 	gap := checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.SlotMoved}
 	keep(3, "10")
@@ -86,7 +87,7 @@ func TestI9AdvancedKeepsWhatTellsOfDeletions(t *testing.T) {
 		number  string
 	}{{3, "10"}, {5, "20"}, {5, "20"}} {
 		g := gaps(t, s)[i]
-		if g.Deleted == nil || *g.Deleted != want.deleted || g.CountedIn != "a life" || !g.Deletes || len(g.Recent) != 1 || !strings.Contains(g.Recent[0], want.number) {
+		if g.Deleted == nil || *g.Deleted != want.deleted || g.CountedIn != "a life" || !g.Deletes || len(g.LastRows) != 1 || !strings.Contains(want.number, g.LastRows["public.outbox"].Column) {
 			t.Errorf("gap %d, want %+v: %+v", i, want, g)
 		}
 	}

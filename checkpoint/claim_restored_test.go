@@ -29,7 +29,7 @@ func TestI9ClaimsAfterARestore(t *testing.T) {
 
 	restart(old)
 	must.OK(t, old.WaitedInVain(ctx, []string{})) // the claim outlives a restart
-	if err := old.Refilled(ctx, filled, "read before the restart"); !errors.Is(err, net.ErrClosed) || len(gaps(t, old)) != 1 {
+	if err := old.Refilled(ctx, filled, filledResult); !errors.Is(err, net.ErrClosed) || len(gaps(t, old)) != 1 {
 		t.Fatalf("a backfill from before the restart: %v, open gaps %v", err, gaps(t, old))
 	}
 
@@ -51,7 +51,7 @@ func TestI9ClaimsAfterARestore(t *testing.T) {
 	if err := old.WaitedInVain(ctx, []string{}); !errors.Is(err, checkpoint.ErrTakenOver) {
 		t.Errorf("a write under the forgotten claim: %v", err)
 	}
-	must.OK(t, next.Refilled(ctx, filled, "read after the restore"))
+	must.OK(t, next.Refilled(ctx, filled, filledResult))
 	if open := gaps(t, next); len(open) > 0 {
 		t.Errorf("open gaps %v", open)
 	}

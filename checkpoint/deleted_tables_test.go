@@ -13,9 +13,8 @@ import (
 func TestI9CountOfADroppedTable(t *testing.T) {
 	t.Parallel()
 	for name, edit := range map[string]string{
-		"with its tables":            "recent = recent",
-		"without the list of tables": "recent = '{}'",
-		"updated after a rollback":   `recent = array['{"counted":[],"rows":1}']`,
+		"with its tables":            "counted_tables = counted_tables",
+		"without the list of tables": "counted_tables = null",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

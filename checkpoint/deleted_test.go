@@ -68,7 +68,7 @@ func TestI9DeletedRowsOfAnotherLife(t *testing.T) {
 			if known != tc.known || known && rows != 1 || !gap.Deletes { // the gap keeps what was counted
 				t.Errorf("%d, after %s: %d rows were deleted, known %t, deletes %t", major, tc.after, rows, known, gap.Deletes)
 			}
-			if _, err := checkpoint.CloseGap(t.Context(), testkit.Connect(t, dsn), "orders", gap.ID, "done"); err != nil {
+			if _, err := checkpoint.CloseGap(t.Context(), testkit.Connect(t, dsn), "orders", gap.ID, checkpoint.ClosedGivenUp, "done"); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -50,7 +50,7 @@ func TestSlotLostAgainDuringRefill(t *testing.T) {
 		open int
 	}{{0, 1}, {0x38, 1}, {0x30, 0}} {
 		endAt(c.to)
-		must.OK(t, s.Refilled(t.Context(), read, "filled"))
+		must.OK(t, s.Refilled(t.Context(), read, filledResult))
 		if got := len(gaps(t, s)); got != c.open {
 			t.Errorf("end %v: %d open gaps, want %d", c.to, got, c.open)
 		}

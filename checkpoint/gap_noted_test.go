@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -139,7 +138,7 @@ func TestI2BackfilledGapEndsWithItsBackfill(t *testing.T) {
 	backfilled := gaps(t, s)
 	backfilled[0].To = 0x300
 	note(checkpoint.Gap{To: 0x380, Lengthened: true}) // after the backfill's snapshot
-	must.OK(t, s.RefillFailed(t.Context(), backfilled, stored.Summary{Events: 3, Rows: 3}.With("public.b was not read")))
+	must.OK(t, s.RefillFailed(t.Context(), backfilled, doubtfulResult("public.b was not read")))
 
 	note(checkpoint.Gap{To: 0x400, Tables: []string{"12 public.b"}, Only: true})
 	note(checkpoint.Gap{To: 0x500, Lengthened: true})

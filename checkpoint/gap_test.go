@@ -11,6 +11,10 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/pg/stored"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -29,9 +33,9 @@ func TestGapsApart(t *testing.T) {
 	for i, reason := range []string{checkpoint.SlotMoved, checkpoint.SlotMissing, checkpoint.KafkaLost} {
 		must.OK(t, s.NoteGap(t.Context(), checkpoint.Gap{From: pglogrepl.LSN(i + 1), To: 0x100, Reason: reason}))
 		for _, g := range gaps(t, s) {
-			alone := strings.Contains(g.Hint(), fmt.Sprintf(`"walpost recover --gap %d"`, g.ID))
+			alone := strings.Contains(gaphint.Remedy(g).String(), fmt.Sprintf(`"walpost recover --gap %d"`, g.ID))
 			if apart := reason == checkpoint.KafkaLost; g.Apart != apart || alone != apart {
-				t.Errorf("with %s, the hint of gap %d: %s", reason, g.ID, g.Hint())
+				t.Errorf("with %s, the hint of gap %d: %s", reason, g.ID, gaphint.Remedy(g).String())
 			}
 		}
 	}
@@ -40,9 +44,9 @@ func TestGapsApart(t *testing.T) {
 // TestHintNamesTheGap: what an operator wants of one gap is not said of the others.
 func TestHintNamesTheGap(t *testing.T) {
 	t.Parallel()
-	g := checkpoint.Gap{ID: 7, Problem: `nothing tells; "walpost recover --from TIME"`}
-	if want := `"walpost recover --gap 7 --from TIME"`; !strings.Contains(g.Hint(), want) {
-		t.Errorf("%s lacks %s", g.Hint(), want)
+	g := checkpoint.Gap{ID: 7, Backfill: checkpoint.Backfill{Outcome: checkpoint.NeedsFrom, Error: stored.FailureOf("", problem.New("nothing tells", problem.Do("%q", walpost.RecoverFrom)))}}
+	if want := `"walpost recover --gap 7 --from TIME"`; !strings.Contains(gaphint.Remedy(g).String(), want) {
+		t.Errorf("%s lacks %s", gaphint.Remedy(g).String(), want)
 	}
 }
 
@@ -55,8 +59,8 @@ func TestHintOfWhatKafkaLacks(t *testing.T) {
 		`"walpost replay --in-topic '\*'".*"walpost verify --settle 0s".*--give-up`:  {Reason: checkpoint.AnotherKafka, Offsets: lost},
 		`any age.*use -infinity.*--give-up`:                                          {Reason: checkpoint.KafkaLost, Marks: checkpoint.Marks{Table: "t", Column: "sent"}},
 	} {
-		if g.Polled = true; !regexp.MustCompile(want).MatchString(g.Hint()) || strings.Contains(g.Hint(), "before the first missing event") {
-			t.Errorf("%s: %s", g.Reason, g.Hint())
+		if g.Polled = true; !regexp.MustCompile(want).MatchString(gaphint.Remedy(g).String()) || strings.Contains(gaphint.Remedy(g).String(), "before the first missing event") {
+			t.Errorf("%s: %s", g.Reason, gaphint.Remedy(g).String())
 		}
 	}
 }
@@ -69,7 +73,7 @@ func TestI9HintOffersNoBlindCheck(t *testing.T) {
 		for _, g := range []checkpoint.Gap{{}, {Dropped: tables}, {Replaced: tables}, {Younger: tables}} {
 			g.Polled, g.Marks, g.Reason = true, marks, checkpoint.PublicationChanged
 			known := len(g.Dropped)+len(g.Replaced)+len(g.Younger) > 0
-			if hint := g.Hint(); !strings.Contains(hint, "the application's data") || known && strings.Contains(hint, "verify") || known != strings.Contains(g.String(), "public.t") {
+			if hint := gaphint.Remedy(g).String(); !strings.Contains(hint, "the application's data") || known && strings.Contains(hint, "verify") || known != strings.Contains(gaphint.Describe(g), "public.t") {
 				t.Errorf("%s\n%s", g, hint)
 			}
 		}
@@ -80,11 +84,11 @@ func TestI9HintOffersNoBlindCheck(t *testing.T) {
 func TestGapNamesOnlyATrueRange(t *testing.T) {
 	t.Parallel()
 	for _, g := range []checkpoint.Gap{{From: 1, To: 2, Polled: true}, {From: 2, To: 2}, {From: 3, To: 2}, {From: 1, To: 2, Reason: checkpoint.AnotherCluster}} {
-		if strings.Contains(g.String(), "0/") {
+		if strings.Contains(gaphint.Describe(g), "0/") {
 			t.Error(g)
 		}
 	}
-	if g := (checkpoint.Gap{From: 1, To: 2}); !strings.Contains(g.String(), "between 0/1 and 0/2") {
+	if g := (checkpoint.Gap{From: 1, To: 2}); !strings.Contains(gaphint.Describe(g), "between 0/1 and 0/2") {
 		t.Error(g)
 	}
 }
@@ -127,17 +131,17 @@ func TestI9GapStaysUntilItIsClosed(t *testing.T) {
 	if len(list) != 1 || list[0].From != 0x200 || list[0].To != 0x900 || !list[0].Requested || list[0].Offsets[p] != 20 || list[0].PublishedBefore != "700" {
 		t.Fatalf("gaps: %+v", list)
 	}
-	if err := s.RefillFailed(t.Context(), nil, "another gap"); err != nil || !gaps(t, s)[0].Requested {
+	if err := s.RefillFailed(t.Context(), nil, failedResult("another gap")); err != nil || !gaps(t, s)[0].Requested {
 		t.Errorf("a gap that was not tried is not requested any more (%v)", err)
 	}
-	must.OK(t, s.RefillFailed(t.Context(), list, "no right"))
-	if list = gaps(t, s); len(list) != 1 || list[0].Requested || list[0].Problem != "no right" {
+	must.OK(t, s.RefillFailed(t.Context(), list, failedResult("no right")))
+	if list = gaps(t, s); len(list) != 1 || list[0].Requested || list[0].Backfill.Error.Cause() != "no right" {
 		t.Errorf("after a failure: %+v", list)
 	}
-	if err := s.Refilled(t.Context(), list, "by mistake"); err != nil || len(gaps(t, s)) != 1 {
+	if err := s.Refilled(t.Context(), list, filledResult); err != nil || len(gaps(t, s)) != 1 {
 		t.Errorf("closed without a request (%v)", err)
 	}
-	if closed, err := checkpoint.CloseGap(t.Context(), conn, "orders", list[0].ID, "test data"); err != nil || !closed || len(gaps(t, s)) != 0 {
+	if closed, err := checkpoint.CloseGap(t.Context(), conn, "orders", list[0].ID, checkpoint.ClosedGivenUp, "test data"); err != nil || !closed || len(gaps(t, s)) != 0 {
 		t.Errorf("given up: %v, %v", closed, err)
 	}
 }
@@ -160,12 +164,12 @@ func TestOneGapFails(t *testing.T) {
 	if n, err := checkpoint.RequestRefill(t.Context(), testkit.Connect(t, dsn), "orders", seen, checkpoint.Wanted{}); err != nil || n != 2 {
 		t.Errorf("requested for %d gaps (%v), want 2", n, err)
 	}
-	must.OK(t, s.RefillFailed(t.Context(), seen[:1], "no proof"))
+	must.OK(t, s.RefillFailed(t.Context(), seen[:1], failedResult("no proof")))
 	list := gaps(t, s)
-	if list[0].Requested || list[0].Problem != "no proof" {
+	if list[0].Requested || list[0].Backfill.Error.Cause() != "no proof" {
 		t.Errorf("the one that failed: %+v", list[0])
 	}
-	if !list[1].Requested || !list[1].Asked || list[1].Problem != "" {
+	if !list[1].Requested || !list[1].Asked || list[1].Backfill.Error.Cause() != "" {
 		t.Errorf("the other one: %+v", list[1])
 	}
 	if list[2].Requested || list[2].Asked {
@@ -245,7 +249,7 @@ func TestQuarantineFollows(t *testing.T) {
 
 	claim(t, renamed.Store, "second")
 	must.OK(renamed, renamed.Save(t.Context(), checkpoint.Checkpoint{SystemID: "7000", Timeline: 1, LSN: 0x90, KafkaCluster: "k", Tables: tables}, false))
-	testkit.Exec(t, old.dsn, "insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at, closed_because) values ('renamed', '0/40', '0/50', 'slot_missing', '', now(), '1 events are published from the table, of 2 that it has')")
+	testkit.Exec(t, old.dsn, "insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at, closed_as) values ('renamed', '0/40', '0/50', 'slot_missing', '', now(), 'proven')")
 	must.OK(old, checkpoint.TakeBack(t.Context(), db, "orders", 0x40, nil))
 	old.same("back at the old name", 2, len(old.known().Open))
 	old.same("left at the new one", 0, len(renamed.known().Open))
@@ -292,12 +296,12 @@ func TestSuccessor(t *testing.T) {
 	dsn := withTables(t)
 	conn := testkit.Connect(t, dsn)
 	for _, tc := range []struct{ name, cluster, began, because, later string }{
-		{"renamed", "k", "0/100", "5 events are published from the table, of 9 that it has", ""},
-		{"elsewhere", "other", "0/100", "5 events are published from the table, of 9 that it has", ""},
-		{"late", "k", "0/180", "5 events are published from the table, of 9 that it has", ""},
-		{"given-up", "k", "0/100", "test data", ""},
-		{"moved", "k", "0/100", "5 events are published from the table, of 9 that it has", "test data"},
-		{"other-table", "k", "0/100", "5 events are published from the table, of 9 that it has", ""},
+		{"renamed", "k", "0/100", "proven", ""},
+		{"elsewhere", "other", "0/100", "proven", ""},
+		{"late", "k", "0/180", "proven", ""},
+		{"given-up", "k", "0/100", "given_up", ""},
+		{"moved", "k", "0/100", "proven", "given_up"},
+		{"other-table", "k", "0/100", "proven", ""},
 	} {
 		tables := `{"42 public.outbox"}`
 		if tc.name == "other-table" {
@@ -305,9 +309,9 @@ func TestSuccessor(t *testing.T) {
 		}
 		testkit.Exec(t, dsn, "delete from walpost.checkpoint", "delete from walpost.gap",
 			"insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, tables) values ('old', '7000', 1, '0/110', 'k', '{42 public.outbox}'), ('"+tc.name+"', '7000', 1, '0/300', '"+tc.cluster+"', '"+tables+"')",
-			"insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at, closed_because) values ('"+tc.name+"', '"+tc.began+"', '0/200', 'slot_missing', '', now(), '"+tc.because+"')")
+			"insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at, closed_as) values ('"+tc.name+"', '"+tc.began+"', '0/200', 'slot_missing', '', now(), '"+tc.because+"')")
 		if tc.later != "" {
-			testkit.Exec(t, dsn, "insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at, closed_because) values ('"+tc.name+"', '0/210', '0/220', 'slot_moved', '', now(), '"+tc.later+"')")
+			testkit.Exec(t, dsn, "insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at, closed_as) values ('"+tc.name+"', '0/210', '0/220', 'slot_moved', '', now(), '"+tc.later+"')")
 		}
 		got, err := checkpoint.SuccessorOf(t.Context(), conn, "old", 0x120)
 		if found := got.Slot != ""; err != nil || found != (tc.name == "renamed") || found && got.LSN != 0x300 {
@@ -527,7 +531,7 @@ func TestI9ClosedWhereRead(t *testing.T) {
 	read[0].To = 0x300 // where the rows were read
 	gap.To, gap.Lengthened = 0x500, true
 	note()
-	must.OK(t, s.Refilled(t.Context(), read, "filled"))
+	must.OK(t, s.Refilled(t.Context(), read, filledResult))
 	for at, want := range map[pglogrepl.LSN]int{0xff: 0, 0x100: 1, 0x2ff: 1, 0x300: 0} {
 		if left, err := s.Unpublished(t.Context(), at); len(left) != want || err != nil {
 			t.Errorf("the gap at %s: %+v (%v), want %d", at, left, err, want)
@@ -567,12 +571,12 @@ func TestI9LostDuringTheRefill(t *testing.T) {
 	read := lose("a")
 	for _, topic := range []string{"b", "a"} {
 		grown := lose(topic)
-		must.OK(t, s.Refilled(t.Context(), read, "filled"))
+		must.OK(t, s.Refilled(t.Context(), read, filledResult))
 		if read = grown; len(gaps(t, s)) != 1 {
 			t.Fatalf("closed, though %s has lost records since", topic)
 		}
 	}
-	must.OK(t, s.Refilled(t.Context(), read, "filled"))
+	must.OK(t, s.Refilled(t.Context(), read, filledResult))
 	if open := gaps(t, s); len(open) > 0 {
 		t.Errorf("open: %+v", open)
 	}
@@ -619,7 +623,7 @@ func TestGapWithOffsetsOfBefore(t *testing.T) {
 		if _, err := checkpoint.RequestRefill(t.Context(), testkit.Connect(t, dsn), "orders", gaps(t, s), wanted); err != nil {
 			t.Fatal(err)
 		}
-		if list := gaps(t, s); len(list) != 1 || !maps.Equal(list[0].Offsets, before) || list[0].Wanted != wanted || len(list[0].Recent) > 0 {
+		if list := gaps(t, s); len(list) != 1 || !maps.Equal(list[0].Offsets, before) || list[0].Wanted != wanted || len(list[0].LastTransactions) > 0 {
 			t.Errorf("%+v", list)
 		}
 	}
@@ -633,9 +637,8 @@ func TestI9ReasonIsNoBackfill(t *testing.T) {
 	testkit.Exec(t, dsn, `insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, tables)
 		values ('old', '7000', 1, '0/110', 'k', '{42 public.outbox}'), ('new', '7000', 1, '0/300', 'k', '{42 public.outbox}')`,
 		`insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at) values ('new', '0/100', '0/200', 'slot_missing', '', now())`)
-	const summary = "5 events are published from the table, of 9 that it has"
-	for because, want := range map[string]bool{summary: true, "given up: published from the table by hand": false, "given up: " + summary: false, "given up: x\n" + summary: false} {
-		testkit.ExecOn(t, conn, "update walpost.gap set closed_because = $1", because)
+	for because, want := range map[string]bool{"proven": true, "declared": true, "confirmed": true, "given_up": false, "other_slot": false, "other_database": false} {
+		testkit.ExecOn(t, conn, "update walpost.gap set closed_as = $1", because)
 		filled, err := checkpoint.FilledGaps(t.Context(), conn, "new")
 		must.OK(t, err)
 		next, err := checkpoint.SuccessorOf(t.Context(), conn, "old", 0x120)

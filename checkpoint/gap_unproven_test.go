@@ -1,14 +1,11 @@
 package checkpoint_test
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -23,10 +20,10 @@ func TestI9ConfirmAbandonsNothing(t *testing.T) {
 		must.OK(t, s.NoteGap(t.Context(), checkpoint.Gap{From: 0x100, To: to, Reason: checkpoint.SlotMissing}))
 		return gaps(t, s)[0]
 	}
-	backfill := func(problem string) checkpoint.Gap {
+	backfill := func(result checkpoint.Backfill) checkpoint.Gap {
 		_, err := checkpoint.RequestRefill(t.Context(), conn, "orders", gaps(t, s), checkpoint.Wanted{})
 		must.OK(t, err)
-		must.OK(t, s.RefillFailed(t.Context(), gaps(t, s), problem))
+		must.OK(t, s.RefillFailed(t.Context(), gaps(t, s), result))
 		return gaps(t, s)[0]
 	}
 	confirm := func(when string, g checkpoint.Gap, want bool) {
@@ -35,15 +32,14 @@ func TestI9ConfirmAbandonsNothing(t *testing.T) {
 			t.Fatalf("%s: closed %t, %v", when, closed, err)
 		}
 	}
-	summary := "5 events are published from the table, of 5 that it has"
-	unproven := stored.Summary{Events: 5, Rows: 5}.Unproven(0x300, problem.New("of a crash", "confirm it"))
+	unproven := unprovenResult(0x300)
 
 	confirm("before the backfill", endAt(0x200), false)
-	confirm("after a deletion", backfill(summary+"; 1 rows were deleted; give it up"), false)
+	confirm("after a deletion", backfill(doubtfulResult("1 rows were deleted")), false)
 	read := backfill(unproven)
 	for _, to := range []pglogrepl.LSN{0, 0x400} {
 		grown := endAt(to)
-		if grown.Problem != "" {
+		if grown.Backfill.Ended() {
 			t.Errorf("a gap that has grown counts as backfilled: %+v", grown)
 		}
 		confirm("after the slot was lost again", grown, false)
@@ -59,7 +55,7 @@ func TestI9UnprovenGapOfAPublication(t *testing.T) {
 	gap := checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.PublicationChanged, PublishedBefore: "700"}
 	must.OK(t, s.NoteGap(t.Context(), gap))
 	must.OK(t, s.RequestAutoRefill(t.Context()))
-	must.OK(t, s.RefillFailed(t.Context(), gaps(t, s), stored.Summary{Events: 1, Rows: 1}.Unproven(0x200, errors.New("of a crash"))))
+	must.OK(t, s.RefillFailed(t.Context(), gaps(t, s), unprovenResult(0x200)))
 	for _, gap.Lengthened = range []bool{true, false} {
 		gap.To += 0x100
 		must.OK(t, s.NoteGap(t.Context(), gap))

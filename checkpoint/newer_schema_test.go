@@ -127,12 +127,12 @@ func TestNewerSchemaKeepsUnknownColumns(t *testing.T) {
 		p.keep(refusedEvent(1, "a"), behindEvent(2, "a"), topicEvent(3, "a"), referred, refusedEvent(5, "d"), refusedEvent(6, "e"))
 		lost := checkpoint.ReplacedBefore{Quarantined: refusedEvent(5, "d")}
 		for _, write := range []func(){
-			func() { p.ok(p.store.SetTopicReason(p.ctx, "orders", "reason", "detail")) },
+			func() { p.ok(p.store.SetTopicReason(p.ctx, "orders", "reason", failureWith("detail"))) },
 			func() { outbox = nil; p.release(10) },
 			func() { outbox = referred.Value; resultOf(p.store.Waiting(p.ctx, p.event(4).ID))(p) },
 			func() { list, _ := p.release(1, "a"); p.keep(list...) },
 			func() { p.release(1, "a"); p.ok(p.store.Unreleased(p.ctx, p.ids(1), time.Second)) },
-			func() { p.release(1, "a"); p.ok(p.store.NotTried(p.ctx, p.ids(1), p.event(1).ID, "why")) },
+			func() { p.release(1, "a"); p.ok(p.store.NotTried(p.ctx, p.ids(1), p.event(1).ID, failureWith("why"))) },
 			func() { p.ok(p.store.TryAgain(p.ctx, "orders", 0)) },
 			func() { p.release(1, "a"); p.ok(p.store.Published(p.ctx, p.ids(1), "sent")) },
 			func() { p.ok(p.store.Orphans(p.ctx)) },
@@ -192,13 +192,15 @@ func TestNewerSchemaKeepsUnknownColumns(t *testing.T) {
 			func() { p.ok(checkpoint.NoteUnpublished(p.ctx, p.db, p.slot, 1)) },
 			func() { p.ok(p.store.RequestAutoRefill(p.ctx)) },
 			func() { p.ok(p.store.Refilling(p.ctx, 1)) },
-			func() { p.ok(p.store.RefillFailed(p.ctx, gaps(), "why")) },
+			func() { p.ok(p.store.RefillFailed(p.ctx, gaps(), failedResult("why"))) },
 			func() { resultOf(checkpoint.RequestRefill(p.ctx, p.db, p.slot, gaps(), checkpoint.Wanted{}))(p) },
-			func() { p.ok(p.store.Refilled(p.ctx, gaps(), "filled")) },
+			func() { p.ok(p.store.Refilled(p.ctx, gaps(), filledResult)) },
 			func() {
 				p.noteGap(checkpoint.Gap{From: 0x200, Reason: checkpoint.KafkaLost, Lost: offsetMap{ordersPartition: 4}})
 			},
-			func() { resultOf(checkpoint.CloseGap(p.ctx, p.db, p.slot, gaps()[0].ID, "given up"))(p) },
+			func() {
+				resultOf(checkpoint.CloseGap(p.ctx, p.db, p.slot, gaps()[0].ID, checkpoint.ClosedGivenUp, "given up"))(p)
+			},
 			func() {
 				p.ok(checkpoint.SkipWAL(p.ctx, p.db, p.slot, 0x200, checkpoint.SkippedWAL{To: 0x300, Reason: checkpoint.SlotMoved}, func() error { return nil }))
 			},

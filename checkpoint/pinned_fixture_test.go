@@ -202,7 +202,7 @@ func pastDay(n int) time.Time { return time.Date(2020, 1, n, 0, 0, 0, 0, time.UT
 func streamEvent(n int, state checkpoint.State, key string) checkpoint.Quarantined {
 	return checkpoint.Quarantined{
 		State: state, Commit: pglogrepl.LSN(n << 8), Ordinal: uint32(100 + n), Digest: [16]byte{0xd0, byte(n)},
-		Reason: fmt.Sprint("reason", n), Detail: fmt.Sprint("detail", n), EventID: fmt.Sprint("e", n), Table: "public.outbox",
+		Reason: fmt.Sprint("reason", n), Refusal: failureWith(fmt.Sprint("detail", n)), EventID: fmt.Sprint("e", n), Table: "public.outbox",
 		Topic: "orders", Partition: int32(20 + n), Key: []byte(key), Value: fmt.Append(nil, "value", n),
 		Headers: []checkpoint.Header{{Name: "h", Value: fmt.Append(nil, n)}}, Time: pastDay(n), Committed: pastDay(100 + n),
 	}
@@ -214,7 +214,7 @@ func refusedEvent(n int, key string) checkpoint.Quarantined {
 
 func behindEvent(n int, key string) checkpoint.Quarantined {
 	q := streamEvent(n, checkpoint.StateBehind, key)
-	q.Reason, q.Detail = "", ""
+	q.Reason, q.Refusal = "", nil
 	return q
 }
 

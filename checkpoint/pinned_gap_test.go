@@ -34,10 +34,10 @@ func TestPinnedGaps(t *testing.T) {
 		_, kept := p.newTable("kept", "(a int)")
 		_, dropped := p.newTable("dropped", "(b int)")
 		_, renamed := p.newTable("renamed", "(c int)")
-		p.save(checkpoint.Checkpoint{LSN: 0x100, Tables: []string{kept, dropped, renamed}, Recent: []string{"5 public.kept"}, Offsets: offsetMap{ordersPartition: 10}})
+		p.save(checkpoint.Checkpoint{LSN: 0x100, Tables: []string{kept, dropped, renamed}, LastTransactions: map[string]string{"public.kept": "5"}, Offsets: offsetMap{ordersPartition: 10}})
 		before := p.newXID()
 		p.editCheckpoint("deleted = 7, counted_in = 'period', deletes = true, published_before = $2", before)
-		p.want(checkpoint.Gap{Slot: p.slot, Reason: checkpoint.SlotMissing, From: 0x100, PublishedBefore: before, Offsets: offsetMap{ordersPartition: 10}, Recent: []string{"5 public.kept"}})(
+		p.want(checkpoint.Gap{Slot: p.slot, Reason: checkpoint.SlotMissing, From: 0x100, PublishedBefore: before, Offsets: offsetMap{ordersPartition: 10}, LastTransactions: map[string]string{"public.kept": "5"}})(
 			checkpoint.ForeseeGap(p.ctx, p.db, p.slot, "7000"))
 
 		gap := p.noteGap(checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.SlotLost, Detail: "detail", PublishedBefore: p.newXID(), Tables: []string{"0 public.swapped"}})
@@ -50,14 +50,16 @@ func TestPinnedGaps(t *testing.T) {
 			ID: gap.ID, Slot: p.slot, From: 0x100, To: 0x200, Reason: checkpoint.SlotLost, Detail: "detail", PublishedBefore: before, NotedAt: time.Now(),
 			Entries: []string{"0 public.swapped", kept, dropped, renamed}, Tables: []string{"public.kept", "public.dropped", "public.renamed"},
 			Dropped: []string{"public.dropped"}, Replaced: []string{"public.swapped"}, Younger: []string{"public.renamed"}, Others: []string{"public.namesake"},
-			Recent: []string{"5 public.kept"}, Wanted: checkpoint.Wanted{From: pastDay(3)}, Asked: true, Requested: true, Read: 8,
+			LastTransactions: map[string]string{"public.kept": "5"}, Wanted: checkpoint.Wanted{From: pastDay(3)}, Asked: true, Requested: true, Read: 8,
 			Deleted: new(int64(7)), CountedIn: "period", Deletes: true, Offsets: offsetMap{ordersPartition: 10, usersPartition: 20},
 		}
 		p.want([]checkpoint.Gap{want})(checkpoint.OpenGaps(p.ctx, p.db, p.slot))
 
-		p.ok(p.store.RefillFailed(p.ctx, []checkpoint.Gap{gap}, "problem"))
+		p.ok(p.store.RefillFailed(p.ctx, []checkpoint.Gap{gap}, failedResult("problem")))
 		p.exec("update walpost.gap set deletes = false, dropped = true where slot = $1")
-		want.Requested, want.Problem, want.Deletes, want.PartitionsDropped, want.To, want.Detail = false, "problem", false, true, 0x300, "later"
+		want.Backfill = failedResult("problem")
+		p.ok(p.db.QueryRow(p.ctx, "select backfill_at from walpost.gap where slot = $1", p.slot).Scan(&want.Backfill.At))
+		want.Requested, want.Deletes, want.PartitionsDropped, want.To, want.Detail = false, false, true, 0x300, "later"
 		p.equal(want, p.noteGap(checkpoint.Gap{From: 0x100, To: 0x300, Reason: checkpoint.SlotLost, Detail: "later"}))
 		p.equal([]checkpoint.Gap{want}, p.load().Gaps)
 
@@ -75,12 +77,11 @@ func TestPinnedGaps(t *testing.T) {
 		p.wantPair([]string{}, pglogrepl.LSN(0x400))(checkpoint.AsideSince(p.ctx, p.db, p.slot, 0x200))
 		p.ok(p.store.RequestAutoRefill(p.ctx))
 		p.wantGaps("t; f", "requested_at is not null")
-		summary := "1 events are published from the table, of 2 that it has"
-		p.ok(p.store.Refilled(p.ctx, []checkpoint.Gap{first, second}, summary))
-		p.want(summary)(checkpoint.ClosedBecause(p.ctx, p.db, p.slot))
-		p.want(true)(checkpoint.CloseGap(p.ctx, p.db, p.slot, second.ID, stored.GivenUp+"skipped"))
-		p.want(false)(checkpoint.CloseGap(p.ctx, p.db, p.slot, second.ID, "again"))
-		p.wantGaps("0/400|t|"+summary+"; 0/400|t|given up: skipped", "to_lsn, closed_by = session_user, closed_because")
+		p.ok(p.store.Refilled(p.ctx, []checkpoint.Gap{first, second}, filledResult))
+		p.want(checkpoint.Closed{ClosedAs: "proven", ClosedNote: "proof", BackfillEvents: new(int64(1))})(checkpoint.LastClosed(p.ctx, p.db, p.slot))
+		p.want(true)(checkpoint.CloseGap(p.ctx, p.db, p.slot, second.ID, checkpoint.ClosedGivenUp, "skipped"))
+		p.want(false)(checkpoint.CloseGap(p.ctx, p.db, p.slot, second.ID, checkpoint.ClosedGivenUp, "again"))
+		p.wantGaps("0/400|t|proven|proof; 0/400|t|given_up|skipped", "to_lsn, closed_by = session_user, closed_as, closed_note")
 
 		p.exec("update walpost.gap set noted_at = $2, requested_at = $3, closed_at = $4 where slot = $1", pastDay(1), pastDay(2), pastDay(3))
 		p.want([]checkpoint.Filled{{Noted: pastDay(1), From: pastDay(2), To: pastDay(3)}})(checkpoint.FilledGaps(p.ctx, p.db, p.slot))
@@ -123,14 +124,14 @@ func TestPinnedGaps(t *testing.T) {
 		before, after := p.newXID(), p.newXID()
 		p.editCheckpoint("published_before = $2", before)
 		p.ok(checkpoint.SkipWAL(p.ctx, p.db, p.slot, 0x100, checkpoint.SkippedWAL{To: 0x200, Before: after, Reason: "reason", Detail: "detail", Because: "because", Ahead: 9}, act))
-		p.wantGaps(`0/100|0/200|reason|detail|`+before+`|{"7 public.a"}|t|because`, "from_lsn, to_lsn, reason, detail, published_before, tables, closed_by = session_user, closed_because")
+		p.wantGaps(`0/100|0/200|reason|detail|`+before+`|{"7 public.a"}|t|because`, "from_lsn, to_lsn, reason, description, published_before, tables, closed_by = session_user, closed_note")
 		p.wantCheckpoint("0/200|"+after+"|{}|9|41", "lsn, published_before, publication, ahead, ahead_epoch")
 		p.ok(checkpoint.SkipWAL(p.ctx, p.db, p.slot, 0x200, checkpoint.SkippedWAL{To: 0x300, Reason: checkpoint.Released, Detail: "open", Open: true, Dropped: true}, act))
 		p.wantCheckpoint("0/300|"+after+"||9", "lsn, published_before, publication, ahead")
 
 		p.noteGap(checkpoint.Gap{From: 0x300, Reason: checkpoint.SlotMissing, Detail: "no end"})
 		p.ok(checkpoint.NewSlot(p.ctx, p.db, p.slot, "7001", 0x400))
-		p.wantGaps("0/200|detail|"+before+"|f; 0/300|open|"+after+"|t; 0/400|no end|null|t", "to_lsn, detail, published_before, closed_at is null")
+		p.wantGaps("0/200|detail|"+before+"|f; 0/300|open|"+after+"|t; 0/400|no end|null|t", "to_lsn, description, published_before, closed_at is null")
 		p.wantCheckpoint("0/400|7001", "lsn, system_identifier")
 	})
 
@@ -170,9 +171,9 @@ func TestPinnedDeletions(t *testing.T) {
 		p.wantCheckpoint("public.counted_1|public.counted|"+d.Parts, "parts -> 0 ->> 'Name', parts -> 0 ->> 'Parent', parts")
 		p.wantGaps("t", "deletes")
 
-		d.Newest = []string{`{"table":"public.counted"}`}
+		d.Newest = map[string]stored.LastRow{"public.counted": {Number: 4}}
 		p.ok(p.store.KeepDeleted(p.ctx, d))
-		p.wantCheckpoint("5|"+d.In+fmt.Sprintf(`|t|f|{"deleted":true} {"counted":[%d],"rows":5} `, oid)+d.Newest[0], "deleted, counted_in, deletes, dropped, array_to_string(recent, ' ')")
+		p.wantCheckpoint("5|"+d.In+fmt.Sprintf(`|t|f|t|{%d}|4`, oid), "deleted, counted_in, deletes, dropped, deletion_counted, counted_tables, last_rows -> 'public.counted' ->> 'number'")
 		p.want("")(checkpoint.DeletedSinceCheckpoint(p.ctx, p.db, p.slot))
 		p.ok(checkpoint.NoteUnpublished(p.ctx, p.db, p.slot, 3))
 		p.wantGaps("-3", "deleted")

@@ -80,7 +80,7 @@ func TestPinnedKeep(t *testing.T) {
 		p.keep(batch...)
 		for i, q := range batch[:2] {
 			want := refusedEvent(1+i, "b")
-			want.State, want.Reason, want.Detail, want.Topic, want.Partition, want.RetryAt, want.Attempts = q.State, q.Reason, q.Detail, q.Topic, q.Partition, q.RetryAt, 2
+			want.State, want.Reason, want.Refusal, want.Topic, want.Partition, want.RetryAt, want.Attempts = q.State, q.Reason, q.Refusal, q.Topic, q.Partition, q.RetryAt, 2
 			if i == 1 { // only a row that has become a record takes these
 				want.Value, want.Headers, want.Time = q.Value, q.Headers, q.Time
 			}
@@ -171,7 +171,7 @@ func TestPinnedKeep(t *testing.T) {
 		released, _ := p.release(10)
 		p.equal("e1", eventIDs(released))
 		wantValue(p, list[0], released[0])
-		p.wantEntries("topic|reason1|f; refused|row_missing|t", "state, reason, detail like 'the payload was left%'")
+		p.wantEntries("topic|reason1|f; refused|row_missing|t", "state, reason, refusal ->> 'text' like 'the payload was left%'")
 
 		outbox["e2"] = list[1].Value
 		wantValue(p, list[1], *resultOf(p.store.Waiting(p.ctx, p.event(2).ID))(p))

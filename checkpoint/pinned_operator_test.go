@@ -19,7 +19,7 @@ func TestPinnedOperator(t *testing.T) {
 
 	p.step("summary", func(p *pinned) {
 		first, second, held := refusedEvent(1, "a"), refusedEvent(2, "bb"), behindEvent(3, "a")
-		second.Reason, second.Detail, second.Table, second.RetryAt = "reason1", "z; not tried: down", "", time.Now().Add(time.Hour)
+		second.Reason, second.Refusal, second.Table, second.RetryAt = "reason1", failureWith("a"), "", time.Now().Add(time.Hour)
 		held.Value = make([]byte, 1000)
 		future := inTopic("stuck", topicEvent(4, "c"))
 		future.Time = pastDay(300)
@@ -30,9 +30,9 @@ func TestPinnedOperator(t *testing.T) {
 		want := &checkpoint.QuarantineSummary{
 			Events: 5, Behind: 1, Bytes: 4*6 + 1000 + 6, Oldest: pastDay(101), Messages: 1, MessageBytes: 6, Topics: []string{"stuck", "waiting"},
 			Reasons: []checkpoint.QuarantineReason{
-				{Reason: "reason1", Topic: "orders", Events: 2, Oldest: pastDay(101), First: pastDay(1), Largest: 6 + 2 + headerBytes, Partition: 22, Detail: second.Detail, RetryAt: second.RetryAt},
-				{Reason: "reason4", Topic: "stuck", Events: 1, Oldest: pastDay(104), First: pastDay(300), Partition: 24, Future: true, Detail: "detail4", WholeTopic: true},
-				{Reason: "reason5", Topic: "waiting", Events: 1, Oldest: pastDay(105), First: pastDay(5), Partition: 25, Detail: "detail5", WholeTopic: true},
+				{Reason: "reason1", Topic: "orders", Events: 2, Oldest: pastDay(101), First: pastDay(1), Largest: 6 + 2 + headerBytes, Partition: 22, Refusal: second.Refusal, RetryAt: second.RetryAt},
+				{Reason: "reason4", Topic: "stuck", Events: 1, Oldest: pastDay(104), First: pastDay(300), Partition: 24, Future: true, Refusal: failureWith("detail4"), WholeTopic: true},
+				{Reason: "reason5", Topic: "waiting", Events: 1, Oldest: pastDay(105), First: pastDay(5), Partition: 25, Refusal: failureWith("detail5"), WholeTopic: true},
 			},
 		}
 		p.want(want)(p.store.Quarantine(p.ctx))
@@ -122,17 +122,20 @@ func TestPinnedOperator(t *testing.T) {
 			retry time.Time
 			why   string
 		}{
-			{1, checkpoint.StateRefused, time.Time{}, "z; not tried: down"}, {2, checkpoint.StateBehind, time.Time{}, ""}, {1, checkpoint.StateRefused, time.Time{}, "a"},
+			{1, checkpoint.StateRefused, time.Time{}, "z"}, {2, checkpoint.StateBehind, time.Time{}, ""}, {1, checkpoint.StateRefused, time.Time{}, "a"},
 			{3, checkpoint.StateRefused, pastDay(1), "b"}, {5, checkpoint.StateDiscarded, time.Time{}, "c"}, {6, checkpoint.StatePublished, time.Time{}, "d"},
 		} {
 			for range kind.count {
 				q := streamEvent(len(list)+1, kind.state, "a")
-				q.RetryAt, q.Detail = kind.retry, kind.why
+				if q.RetryAt = kind.retry; kind.why != "" {
+					q.Refusal = failureWith(kind.why)
+				}
 				list, all = append(list, q), append(all, len(list)+1)
 			}
 		}
 		p.keepNumbered(append(list, refusedEvent(50, "unselected"))...)
-		p.want(checkpoint.Outcome{Untried: 1, Behind: 2, Waiting: 3, Refused: 4, Discarded: 5, Published: 6, Detail: "z; not tried: down"})(
+		p.exec(`update walpost.quarantine set obstacle = '{"text": "down"}' where slot = $1 and refusal ->> 'text' = 'z'`)
+		p.want(checkpoint.Outcome{Untried: 1, Behind: 2, Waiting: 3, Refused: 4, Discarded: 5, Published: 6, Latest: failureWith("down")})(
 			checkpoint.OutcomeOf(p.ctx, p.db, p.slot, p.numbered(all...).Numbers))
 	})
 
@@ -151,7 +154,7 @@ func TestPinnedOperator(t *testing.T) {
 				want.Value = r.Value
 			}
 			if i == 2 { // joins the key that e1 had when the statement began
-				want.State, want.Detail = checkpoint.StateBehind, ""
+				want.State, want.Refusal = checkpoint.StateBehind, nil
 			}
 			p.wantEvent(i+1, want)
 		}
@@ -190,7 +193,7 @@ func TestPinnedOperator(t *testing.T) {
 		lost.Table = "public." + p.slot
 		p.ok(p.store.NoteReplaced(p.ctx, &lost))
 		p.ok(p.store.NoteReplaced(p.ctx, &lost))
-		lost.Reason, lost.Detail = "", ""
+		lost.Reason, lost.Refusal = "", nil
 		p.wantEvent(3, lost)
 		p.wantRows("t|found in Kafka", "select resolved_by = session_user, resolved_because from walpost.quarantine where slot = $1 and resolved_at is not null")
 		var changed []checkpoint.Quarantined

@@ -121,8 +121,8 @@ func TestPinnedRelease(t *testing.T) {
 		p.equal(time.Now(), p.event(6).RetryAt)
 		p.wantRows("e6", "select event_id from walpost.quarantine where slot = $1 and retry_at > noted_at")
 
-		p.ok(p.store.SetTopicReason(p.ctx, "orders", "reason3", "why"))
-		p.wantEntries("reason1|detail1; reason3|why; reason3|detail3; reason3|why; reason3|why; |", "reason, detail")
+		p.ok(p.store.SetTopicReason(p.ctx, "orders", "reason3", failureWith("why")))
+		p.wantEntries("reason1|detail1; reason3|why; reason3|detail3; reason3|why; reason3|why; |", "reason, coalesce(refusal ->> 'text', '')")
 		p.editCheckpoint("lsn = '0/1000'")
 		list, all := p.release(2)
 		p.equal([]any{"e3 e4", false}, []any{eventIDs(list), all})
@@ -160,9 +160,9 @@ func TestPinnedRelease(t *testing.T) {
 		p.wantEntries("3|null; 1|null; 1|null; 1|null", "attempts, "+retryInMinutes)
 
 		p.release(5, "a", "b")
-		p.ok(p.store.NotTried(p.ctx, p.ids(1, 2, 3), p.event(3).ID, "no leader"))
-		p.wantEntries("refused|reason1|detail1; not tried: no leader|4|t; behind|||2|f; refused|partition_unavailable|no leader|2|f; behind|||1|f",
-			"state, reason, detail, attempts, retry_at is not null")
+		p.ok(p.store.NotTried(p.ctx, p.ids(1, 2, 3), p.event(3).ID, failureWith("no leader")))
+		p.wantEntries("refused|reason1|detail1 no leader|4|t; behind|||2|f; refused|partition_unavailable|no leader|2|f; behind|||1|f",
+			"state, reason, concat_ws(' ', refusal ->> 'text', obstacle ->> 'text'), attempts, retry_at is not null")
 		p.wantRows("t", "select releasing = $2::bigint[] from walpost.checkpoint where slot = $1", p.ids(4))
 	})
 
@@ -187,6 +187,6 @@ func TestPinnedRelease(t *testing.T) {
 		p.wantPair(int64(1), []string{"orders"})(checkpoint.CountDiscarded(p.ctx, p.db, p.slot, p.numbered(3)))
 		p.want(p.numbered(3).Numbers)(checkpoint.Retry(p.ctx, p.db, p.slot, p.numbered(3)))
 		p.wantRows("e3|behind|||t|walpost-discarded|it may have been discarded before",
-			"select event_id, state, reason, detail, retry_at is not null, headers -> 1 ->> 'name', resolved_because from walpost.quarantine where slot = $1 and resolved_by = session_user")
+			"select event_id, state, reason, concat_ws(' ', refusal ->> 'text', obstacle ->> 'text'), retry_at is not null, headers -> 1 ->> 'name', resolved_because from walpost.quarantine where slot = $1 and resolved_by = session_user")
 	})
 }

@@ -45,13 +45,13 @@ func TestPinnedRetention(t *testing.T) {
 	p.step("publishers", func(p *pinned) {
 		oid, entry := p.newTable("outbox", "(n int)")
 		older, before := p.newXID(), p.newXID()
-		p.save(checkpoint.Checkpoint{LSN: 0x100, Publication: "{}", Tables: []string{entry}, Recent: []string{"5 public.other", "6 public.outbox"}})
+		p.save(checkpoint.Checkpoint{LSN: 0x100, Publication: "{}", Tables: []string{entry}, LastTransactions: map[string]string{"public.other": "5", "public.outbox": "6"}})
 		p.editCheckpoint("published_before = $2, snapshot = 'delivered', in_doubt = 'why'", before)
 		gap := p.noteGap(checkpoint.Gap{From: 0x100, Reason: checkpoint.SlotLost, PublishedBefore: older})
 		gone := p.claimAs(p.dsn, "gone")
-		gone.save(checkpoint.Checkpoint{Tables: []string{entry}, Recent: []string{"7 public.outbox"}})
+		gone.save(checkpoint.Checkpoint{Tables: []string{entry}, LastTransactions: map[string]string{"public.outbox": "7"}})
 		p.ok(gone.store.NoteAdvanced(p.ctx, &checkpoint.Gap{PublishedBefore: older}))
-		gone.save(checkpoint.Checkpoint{Recent: []string{"8 public.outbox"}})
+		gone.save(checkpoint.Checkpoint{LastTransactions: map[string]string{"public.outbox": "8"}})
 		p.ok(p.claimAs(p.dsn, "loading").store.NoteSnapshot(p.ctx, checkpoint.SnapshotBegun))
 		publishers, err := checkpoint.ReadPublishers(p.ctx, p.db, p.slot)
 		p.want([]checkpoint.Publisher{
@@ -59,7 +59,7 @@ func TestPinnedRetention(t *testing.T) {
 			{Slot: "gone", PublishedBefore: older, Last: "7", Knows: true, Snapshot: checkpoint.SnapshotNone, NoSlot: true, Gone: true},
 			{Slot: "loading", Snapshot: checkpoint.SnapshotBegun, NoSlot: true},
 		})(publishers.Of(oid, "public.outbox"), err)
-		p.want([]checkpoint.Gap{{ID: gap.ID, Slot: p.slot, PublishedBefore: older, Recent: []string{"6"}}})(checkpoint.GapsOfTable(p.ctx, p.db, oid, "public.outbox"))
+		p.want([]checkpoint.Gap{{ID: gap.ID, Slot: p.slot, PublishedBefore: older, LastTransactions: map[string]string{"public.other": "5", "public.outbox": "6"}}})(checkpoint.GapsOfTable(p.ctx, p.db, oid, "public.outbox"))
 	})
 
 	p.step("readers", func(p *pinned) {

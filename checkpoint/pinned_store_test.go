@@ -58,7 +58,7 @@ func TestPinnedCheckpoint(t *testing.T) {
 		want := checkpoint.Checkpoint{
 			SystemID: "7001", Timeline: 2, LSN: 0x300, KafkaCluster: "other", Offsets: offsetMap{ordersPartition: 10, usersPartition: 20},
 			Producers: []checkpoint.Producer{{ID: 4, Epoch: 6}}, Publication: "{}", Tables: []string{"7 public.a"}, Ahead: new(int64(8)),
-			Recent: []string{"9 public.a"}, Unpublished: new(time.Hour),
+			LastTransactions: map[string]string{"public.a": "9"}, Unpublished: new(time.Hour),
 		}
 		p.ok(p.store.Save(p.ctx, want, false))
 		p.ok(p.store.Doubt(p.ctx, "a copy?"))
@@ -74,7 +74,7 @@ func TestPinnedCheckpoint(t *testing.T) {
 
 		want.Snapshot = checkpoint.SnapshotNone
 		want.ExactEpoch = 41
-		want.Recent, want.Older, want.TopicIDs = nil, offsetMap{ordersPartition: 9, usersPartition: 19}, map[string]string{"orders": "id1"}
+		want.LastTransactions, want.Older, want.TopicIDs = nil, offsetMap{ordersPartition: 9, usersPartition: 19}, map[string]string{"orders": "id1"}
 		want.SavedAt, want.Owner, want.Epoch, want.Original, want.DatabaseID, want.Installation = pastDay(2), "relay", 41, true, "database", "installation"
 		want.InDoubt, want.Role, want.InVain, want.CompareTo = "a copy?", p.db.Config().User, []string{"leader", "topic users"}, 0x400
 		for _, got := range []*checkpoint.Checkpoint{p.load(), resultOf(checkpoint.Read(p.ctx, p.db, p.slot))(p)} {
@@ -97,19 +97,19 @@ func TestPinnedCheckpoint(t *testing.T) {
 	})
 
 	p.bothSources("offsets", func(p *pinned) {
-		p.save(checkpoint.Checkpoint{LSN: 0x200, Offsets: offsetMap{ordersPartition: 10, usersPartition: 20}, Recent: []string{"5 public.a", "6 public.b"}, Tables: []string{"7 public.a"}})
+		p.save(checkpoint.Checkpoint{LSN: 0x200, Offsets: offsetMap{ordersPartition: 10, usersPartition: 20}, LastTransactions: map[string]string{"public.a": "5", "public.b": "6"}, Tables: []string{"7 public.a"}})
 		p.editCheckpoint("newer_before = null, shifted_at = null")
 		p.exec("update walpost.checkpoint_offset set newer_offset = 11 where slot = $1")
-		p.save(checkpoint.Checkpoint{LSN: 0x100, Offsets: offsetMap{ordersPartition: 12}, Foreign: []checkpoint.Partition{usersPartition}, Recent: []string{"8 public.b"}})
+		p.save(checkpoint.Checkpoint{LSN: 0x100, Offsets: offsetMap{ordersPartition: 12}, Foreign: []checkpoint.Partition{usersPartition}, LastTransactions: map[string]string{"public.b": "8"}})
 		p.wantOffsets("orders|3|12|11|12|10")
-		p.wantCheckpoint(`0/200|{"8 public.b","5 public.a"}|{"7 public.a"}|t`, "lsn, recent, tables, newer_before is not null and shifted_at is not null")
+		p.wantCheckpoint(`0/200|{"public.a": "5", "public.b": "8"}|{"7 public.a"}|t`, "lsn, last_transactions, tables, newer_before is not null and shifted_at is not null")
 		p.editCheckpoint("published_before = '9', next_before = '9'")
 		p.ok(p.store.Save(p.ctx, checkpoint.Checkpoint{SystemID: "7000", OnlyKafkaChanged: true}, true))
 		p.wantOffsets("")
 		p.wantCheckpoint("0/200|9", "lsn, published_before")
 		p.ok(p.store.Save(p.ctx, checkpoint.Checkpoint{SystemID: "7000", LSN: 0x100, Offsets: offsetMap{usersPartition: 2}}, true))
 		p.wantOffsets("users|5|2|2|2|2")
-		p.wantCheckpoint("0/100|{}|null", "lsn, recent, published_before")
+		p.wantCheckpoint("0/100|{}|null", "lsn, last_transactions, published_before")
 	})
 
 	p.bothSources("claim", func(p *pinned) {

@@ -128,7 +128,7 @@ func TestNoStatementIsQuadratic(t *testing.T) {
 			q.same("being released", 500, len(q.known().Releasing))
 			must.OK(t, q.Unreleased(ctx, idsOf(list), 0))
 			list, _ = q.releaseAll(500, groups...)
-			must.OK(t, q.NotTried(ctx, idsOf(list), 0, "no leader"))
+			must.OK(t, q.NotTried(ctx, idsOf(list), 0, failureWith("no leader")))
 			list, _ = q.releaseAll(500, groups...)
 			must.OK(t, q.Published(ctx, idsOf(list), "published"))
 			list, _ = q.releaseAll(500, groups...)

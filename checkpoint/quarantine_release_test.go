@@ -346,11 +346,11 @@ func TestOutcomeOfAMovedEvent(t *testing.T) {
 func TestOutcomeBesideAHeldEvent(t *testing.T) {
 	t.Parallel()
 	refused, held := waits("a1", "refused"), waits("a2", "behind")
-	refused.Detail, held.Detail = "too large", ""
+	refused.Refusal, held.Refusal = failureWith("too large"), nil
 	q := newQuarantine(t, refused, held)
 	o, err := checkpoint.OutcomeOf(t.Context(), testkit.Connect(t, q.dsn), "orders", []int64{1, 2})
 	must.OK(q, err)
-	q.same("outcome", checkpoint.Outcome{Refused: 2, Behind: 1, Detail: "too large"}, o)
+	q.same("outcome", checkpoint.Outcome{Refused: 2, Behind: 1, Latest: failureWith("too large")}, o)
 }
 
 // TestDueInTurn: what an operator asks for comes first, and then what waits for longest. An event that
@@ -371,7 +371,7 @@ func TestDueInTurn(t *testing.T) {
 	q.same("in turn", "bdca", keys)
 
 	for name, fail := range map[string]func(ids []int64) error{
-		"a": func(ids []int64) error { return q.NotTried(t.Context(), ids, 0, "no topic") },
+		"a": func(ids []int64) error { return q.NotTried(t.Context(), ids, 0, failureWith("no topic")) },
 		"b": func(ids []int64) error { return q.Unreleased(t.Context(), ids, 5*time.Second) },
 	} {
 		var waited []time.Duration

@@ -38,7 +38,7 @@ func submatches(pattern *regexp.Regexp, name string) (list []string) {
 
 // variants returns a statement with every combination of its features.
 func variants(t *testing.T, name string) []query {
-	known := []feature{featureWAL, featureWALFile, featureExact, featureLedger, featurePieces, featureTransaction}
+	known := []feature{featureWAL, featureWALFile, featureLedger, featurePieces, featureTransaction}
 	list := []query{{name: name, texts: map[string]string{
 		"table": "walpost.gap", "tables": "walpost.gap", "role": "public", "slot": "'orders'", "comment": "a comment", "statements": "null",
 	}}}
@@ -209,7 +209,7 @@ func TestMigrationsGiveTheSchema(t *testing.T) {
 	}
 }
 
-func TestCurrentRequiresAllButOptionalColumns(t *testing.T) {
+func TestCurrentRequiresEveryColumn(t *testing.T) {
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	testkit.Exec(t, dsn, append([]string{"create schema walpost"}, Statements()...)...)
@@ -230,9 +230,7 @@ func TestCurrentRequiresAllButOptionalColumns(t *testing.T) {
 			optional = append(optional, c.Table+"."+c.Name)
 		}
 	}
-	slices.Sort(optional)
-	want := []string{"checkpoint.exact_epoch", "checkpoint.exact_lsn", "checkpoint.snapshot_progress", "checkpoint_offset.last_write"}
-	if diff := cmp.Diff(want, optional); diff != "" {
-		t.Errorf("optional columns (-want +got):\n%s", diff)
+	if len(optional) > 0 {
+		t.Errorf("these columns are not required: %v", optional)
 	}
 }

@@ -30,7 +30,7 @@ func TestKeepsWhatPostgresCannotHold(t *testing.T) {
 		claim(t, s, "first")
 		odd := []checkpoint.Header{{Name: "a\x00", Value: []byte("\x00")}, {Name: "☃", Value: []byte("☃ ü")}, {Name: "\xff", Value: []byte("\xff")}, {Name: "plain", Value: []byte("text")}, {Name: "null"}}
 		list := []checkpoint.Quarantined{
-			{State: checkpoint.StateRefused, Commit: 1, EventID: "1", Topic: "orders", Headers: odd, Detail: "Bearer hunter2hunter2 …\x00\xff"},
+			{State: checkpoint.StateRefused, Commit: 1, EventID: "1", Topic: "orders", Headers: odd, Refusal: failureWith("Bearer hunter2hunter2 …\x00\xff\u2028")},
 			{State: checkpoint.StateRefused, Commit: 2, EventID: "\xff\x00", Topic: "orders", Key: []byte("\x00")},
 		}
 		for i, ms := range []int64{math.MinInt64, -1 << 62, 1 << 62, 3 << 61, math.MaxInt64} {
@@ -45,8 +45,8 @@ func TestKeepsWhatPostgresCannotHold(t *testing.T) {
 			t.Errorf("%s: %d events, %v", encoding, len(got), err)
 			continue
 		}
-		if !strings.HasPrefix(got[0].Detail, "Bearer ******** ") {
-			t.Errorf("%s: the stored detail is %q", encoding, got[0].Detail)
+		if !strings.HasPrefix(got[0].Refusal.Text, "Bearer ******** ") {
+			t.Errorf("%s: the stored detail is %q", encoding, got[0].Refusal.Text)
 		}
 		if diff := cmp.Diff(odd, got[0].Headers, cmpopts.EquateEmpty()); diff != "" {
 			t.Errorf("%s: headers (-want +got):\n%s", encoding, diff)

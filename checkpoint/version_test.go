@@ -140,9 +140,9 @@ func TestMigrateAndTheStoredVersion(t *testing.T) {
 		name, change, comment string
 		incomplete            bool
 	}{
-		{"a new installation", "select", "walpost schema version 4", false},
-		{"no version", "comment on table walpost.checkpoint is null", "walpost schema version 4", false},
-		{"no version, and a dropped table", "comment on table walpost.checkpoint is null; drop table walpost.quarantine", "walpost schema version 4", true},
+		{"a new installation", "select", "walpost schema version 5", false},
+		{"no version", "comment on table walpost.checkpoint is null", "walpost schema version 5", false},
+		{"no version, and a dropped table", "comment on table walpost.checkpoint is null; drop table walpost.quarantine", "walpost schema version 5", true},
 		{"a newer version", "comment on table walpost.checkpoint is 'walpost schema version 99'", "walpost schema version 99", false},
 	} {
 		testkit.Exec(t, dsn, c.change)

@@ -44,7 +44,15 @@ func TestRollout(t *testing.T) {
 	stopWrites := s.startWrites()
 	s.awaitPublished(20)
 	step(upgrade + baselineImage) // the hook must work with an image that is older than the chart
-	step(upgrade)
+	t.Log("the tables are converted only while the older relays are stopped")
+	stopped := section("Commands that need stopped relays")
+	older := s.sh(listRelays)
+	if out, err := s.try(upgrade); err == nil || s.sh(listRelays) != older {
+		t.Fatalf("the upgrade beside older relays: %v\n%s", err, out)
+	}
+	s.sh(stopped.Step(1).Block("scale"))
+	s.sh(upgrade)
+	step(stopped.Step(3).Block("scale"))
 	s.sh(section("Upgrade").Inline("kubectl logs"))
 
 	t.Log("bad upgrades leave the relays alone")
@@ -69,7 +77,6 @@ func TestRollout(t *testing.T) {
 	s.dropSlot()
 	s.sh("kubectl wait pod -l app=walpost-shop --for=condition=Ready=false --timeout=2m")
 	step(section("When a relay needs an operator").Block("recover"))
-	stopped := section("Commands that need stopped relays")
 	s.sh(stopped.Step(1).Block("scale"))
 	s.dropSlot()
 	out := s.sh(stopped.Step(2).Block("jq"))
@@ -78,8 +85,8 @@ func TestRollout(t *testing.T) {
 	}
 	step(stopped.Step(3).Block("scale"))
 
-	t.Log("a rollback to the baseline")
-	step(manual.Fill(t, section("Upgrade").Inline("helm rollback walpost"), "REVISION", "1"))
+	t.Log("a rollback to the revision that converted the tables")
+	step(manual.Fill(t, section("Upgrade").Inline("helm rollback walpost"), "REVISION", "4"))
 
 	t.Log("the slot outlives the release")
 	uninstall := section("Uninstall").Inline("helm uninstall")

@@ -167,8 +167,8 @@ func testPartitionWithoutLeaderIsSetAside(t *testing.T) {
 		t.Errorf("%d holds and %d bytes in flight, want nothing", s.HoldCount, s.InFlightBytes)
 	}
 	q.mu.Lock()
-	if first := q.list[0]; first.Reason != Unavailable || !strings.Contains(first.Detail, `topic "t" partition 1`) || !strings.Contains(first.Detail, "start broker 7") {
-		t.Errorf("reason %q, detail %q", first.Reason, first.Detail)
+	if first := q.list[0]; first.Reason != Unavailable || !strings.Contains(first.Refusal.String(), `topic "t" partition 1`) || !strings.Contains(first.Refusal.String(), "start broker 7") {
+		t.Errorf("reason %q, detail %q", first.Reason, first.Refusal.String())
 	}
 	q.mu.Unlock()
 	list := q.records()
@@ -265,8 +265,8 @@ func TestNewPartitionIsSetAside(t *testing.T) {
 				r.until(t, "the other partition", func() bool { return r.Status().Records == others })
 			}
 			q.mu.Lock()
-			if first := q.list[0]; first.Reason != Unavailable || !strings.Contains(first.Detail, reason) {
-				t.Errorf("reason %q, detail %q", first.Reason, first.Detail)
+			if first := q.list[0]; first.Reason != Unavailable || !strings.Contains(first.Refusal.String(), reason) {
+				t.Errorf("reason %q, detail %q", first.Reason, first.Refusal.String())
 			}
 			q.mu.Unlock()
 			r.send(t, "t", 1, "b") // another key: it does not have to wait as long

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -128,7 +129,7 @@ func testI2RefusedWhileAReleaseEnds(t *testing.T) {
 	r.HoldBack(Group{Topic: "t", Key: []byte("a")})
 	r.send(t, "t", ByKey, "a")
 	row := &Record{Topic: "t", Partition: ByKey, Key: []byte("a"), Value: []byte("row"), Tag: Tag{Tx: 9, Commit: 9}}
-	must.OK(t, r.Refuse(r.ctx, row, "not_mappable", ""))
+	must.OK(t, r.Refuse(r.ctx, row, &stored.Failure{Code: "not_mappable"}))
 	r.until(t, "both in quarantine", func() bool { return len(q.values()) == 2 })
 	if got := q.values(); !slices.Equal(got, []string{"0 behind", "row refused"}) {
 		t.Errorf("set aside: %q", got)
@@ -241,8 +242,8 @@ func testTopicBackWithoutAPartition(t *testing.T) {
 		t.Errorf("set aside: %q", got)
 	}
 	q.mu.Lock()
-	if first := q.list[0]; first.Reason != Unavailable || !strings.Contains(first.Detail, `topic "t" partition 1`) {
-		t.Errorf("reason %q, detail %q", first.Reason, first.Detail)
+	if first := q.list[0]; first.Reason != Unavailable || !strings.Contains(first.Refusal.String(), `topic "t" partition 1`) {
+		t.Errorf("reason %q, detail %q", first.Reason, first.Refusal.String())
 	}
 	q.mu.Unlock()
 	mended.Store(true)
@@ -262,7 +263,7 @@ func testI2RefusedBehindWhatWaits(t *testing.T) {
 	r.HoldBack(Group{Topic: "t", Key: []byte("a")})
 	r.send(t, "t", ByKey, "a")
 	row := &Record{Topic: "t", Partition: ByKey, Key: []byte("a"), Value: []byte("row"), Tag: Tag{Tx: 1, Commit: 1}}
-	must.OK(t, r.Refuse(r.ctx, row, "not_mappable", ""))
+	must.OK(t, r.Refuse(r.ctx, row, &stored.Failure{Code: "not_mappable"}))
 	r.until(t, "both set aside", func() bool { return len(q.values()) == 2 })
 	if got := q.values(); !slices.Equal(got, []string{"0 behind", "row refused"}) {
 		t.Errorf("set aside: %q", got)

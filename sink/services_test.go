@@ -72,7 +72,7 @@ func testHiddenRequestLimit(t *testing.T) {
 	if got := r.settled(t, q); !slices.Equal(got, want) {
 		t.Fatalf("in quarantine: %q, want %q", got, want)
 	}
-	if detail := q.list[0].Detail; !strings.Contains(detail, fmt.Sprint("the broker's limit of ", limit)) {
+	if detail := q.list[0].Refusal.String(); !strings.Contains(detail, fmt.Sprint("the broker's limit of ", limit)) {
 		t.Errorf("detail %q lacks the exact limit", detail)
 	}
 	for _, next := range []struct{ limit, size int }{{limit, limit - 300}, {10 * limit, 2 * limit}} {

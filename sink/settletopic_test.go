@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -126,7 +127,7 @@ func TestRefusedAtAMissingTopic(t *testing.T) {
 			older := r.sent - 1
 			refused := make(chan error, 1)
 			go func() {
-				refused <- r.Refuse(r.ctx, &Record{Topic: "missing", Partition: ByKey, Key: []byte("b"), Value: []byte("row"), Tag: Tag{Tx: 9, Commit: 9}}, "not_mappable", "")
+				refused <- r.Refuse(r.ctx, &Record{Topic: "missing", Partition: ByKey, Key: []byte("b"), Value: []byte("row"), Tag: Tag{Tx: 9, Commit: 9}}, &stored.Failure{Code: "not_mappable"})
 			}()
 			if !c.aside {
 				r.until(t, "some looks", func() bool { return r.holdOf(t, "missing", -1, "UNKNOWN_TOPIC_OR_PARTITION").Attempts > 20 })
@@ -155,7 +156,7 @@ func testBehindARowAtAMissingTopic(t *testing.T) {
 	c := newCluster(t, kfake.NumBrokers(1))
 	var q kept
 	r := withQuarantine(t, c, &q, aMoment)
-	if err := r.Refuse(r.ctx, &Record{Topic: "late", Partition: ByKey, Key: []byte("a"), Value: []byte("row"), Tag: Tag{Tx: 9, Commit: 9}}, "not_mappable", ""); err != nil {
+	if err := r.Refuse(r.ctx, &Record{Topic: "late", Partition: ByKey, Key: []byte("a"), Value: []byte("row"), Tag: Tag{Tx: 9, Commit: 9}}, &stored.Failure{Code: "not_mappable"}); err != nil {
 		t.Fatal(err)
 	}
 	r.send(t, "late", ByKey, "a")

@@ -20,6 +20,7 @@ import (
 
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -138,12 +139,12 @@ func testRefusedWhilePartitionsAreAdded(t *testing.T) {
 	})
 	r.send(t, "t", ByKey, "b")
 	row := &Record{Topic: "t", Partition: ByKey, Key: []byte("b"), Value: []byte("row"), Tag: Tag{Tx: 9, Commit: 9}}
-	must.OK(t, r.Refuse(r.ctx, row, "not_mappable", ""))
+	must.OK(t, r.Refuse(r.ctx, row, &stored.Failure{Code: "not_mappable"}))
 	r.send(t, "other", ByKey, "c")
 	r.until(t, "the other topic, and the row in quarantine", func() bool { return r.ackedTotal() == 2 })
 	r.send(t, "t", ByKey, "b")
 	row.Value = []byte("newer row")
-	must.OK(t, r.Refuse(r.ctx, row, "not_mappable", ""))
+	must.OK(t, r.Refuse(r.ctx, row, &stored.Failure{Code: "not_mappable"}))
 	unsettled.Remove()
 	r.until(t, "the rest", func() bool { return r.ackedTotal() == 6 })
 	if got := q.values(); !slices.Equal(got, []string{"row refused", "3 behind", "newer row refused"}) {
@@ -557,7 +558,7 @@ func testLaterRecordsKeepTheRefusal(t *testing.T) {
 	for i := range 2 {
 		r.send(t, "t", ByKey, "k")
 		r.until(t, "the record set aside", func() bool { return len(q.values()) > i })
-		if detail := q.list[i].Detail; !strings.Contains(detail, CannotBeMade) {
+		if detail := q.list[i].Refusal.String(); !q.list[i].Refusal.Is(stored.TopicNotCreated) {
 			t.Errorf("record %d: detail %q", i, detail)
 		}
 	}

@@ -67,9 +67,9 @@ var mayImport = map[string][]string{
 
 	"internal/command": {
 		"checkpoint", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
-		"internal/debezium/start", "internal/debezium/takeover", "internal/diagnose/status", "internal/kafka/client", "internal/kafka/dedup",
-		"internal/observe/admin", "internal/diagnose", "internal/pg", "internal/pg/stored", "internal/record/rows",
-		"internal/record/tables", "internal/record/zone", "internal/relay", "internal/relay/continuity", "internal/relay/guard",
+		"internal/debezium/start", "internal/debezium/takeover", "internal/diagnose", "internal/diagnose/status", "internal/kafka/client",
+		"internal/kafka/dedup", "internal/observe/admin", "internal/pg", "internal/pg/stored", "internal/record/rows", "internal/record/tables",
+		"internal/record/zone", "internal/relay", "internal/relay/continuity", "internal/relay/gaphint", "internal/relay/guard",
 		"internal/relay/health", "internal/source", "internal/source/readers", "internal/source/setup", "internal/wire", "sink", "slot",
 		"slot/catalog", "slot/tablescan",
 	},
@@ -115,33 +115,34 @@ var mayImport = map[string][]string{
 	"internal/command/probecmd": {"internal/command", "internal/config"},
 	"internal/command/quarantinecmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/diagnose", "internal/kafka/codec", "internal/kafka/dedup", "internal/pg",
-		"internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/source/setup", "outbox", "sink",
+		"internal/record/event", "internal/record/route", "internal/record/rows", "internal/relay/gaphint", "internal/source/setup", "outbox",
+		"sink",
 	},
 	"internal/command/recovercmd": {
 		"checkpoint", "internal/command", "internal/command/verifycmd", "internal/config", "internal/config/connection", "internal/diagnose",
 		"internal/diagnose/status", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup", "internal/observe/verify",
 		"internal/pg", "internal/pg/stored", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables",
-		"internal/relay", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/guard", "internal/relay/health",
-		"internal/relay/quarantine", "internal/relay/snapshot", "internal/source/setup", "internal/source/topology", "sink", "slot",
-		"slot/catalog", "slot/tablescan",
+		"internal/relay", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/gaphint", "internal/relay/guard",
+		"internal/relay/health", "internal/relay/quarantine", "internal/relay/snapshot", "internal/source/setup", "internal/source/topology",
+		"sink", "slot", "slot/catalog", "slot/tablescan",
 	},
 	"internal/command/replaycmd": {
-		"checkpoint", "decoder", "internal/command", "internal/config", "internal/kafka/client", "internal/kafka/codec", "internal/kafka/dedup",
-		"internal/diagnose", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows",
-		"internal/record/tables", "internal/relay/quarantine", "internal/relay/retention", "internal/source/topology", "outbox", "sink", "slot",
+		"checkpoint", "decoder", "internal/command", "internal/config", "internal/diagnose", "internal/kafka/client", "internal/kafka/codec",
+		"internal/kafka/dedup", "internal/pg", "internal/record/event", "internal/record/route", "internal/record/rows", "internal/record/tables",
+		"internal/relay/gaphint", "internal/relay/quarantine", "internal/relay/retention", "internal/source/topology", "outbox", "sink", "slot",
 		"slot/catalog", "slot/tablescan",
 	},
 	"internal/command/requirecmd": {
 		"internal/command", "internal/config", "internal/pg", "internal/record/rows", "outbox", "slot/catalog",
 	},
 	"internal/command/slotcmd": {
-		"checkpoint", "internal/command", "internal/config", "internal/diagnose/status", "internal/diagnose", "internal/pg",
-		"internal/pg/stored", "internal/relay/continuity", "internal/relay/guard", "internal/source", "internal/source/readers", "slot",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose", "internal/diagnose/status", "internal/pg", "internal/pg/stored",
+		"internal/relay/continuity", "internal/relay/gaphint", "internal/relay/guard", "internal/source", "internal/source/readers", "slot",
 		"slot/catalog",
 	},
 	"internal/command/statuscmd": {
-		"internal/command", "internal/config", "internal/diagnose", "internal/pg", "internal/relay/health", "internal/source/startup", "slot",
-		"slot/catalog",
+		"internal/command", "internal/config", "internal/diagnose", "internal/pg", "internal/relay/gaphint", "internal/relay/health",
+		"internal/source/startup", "slot", "slot/catalog",
 	},
 	"internal/command/takeovercmd": {
 		"checkpoint", "internal/command", "internal/command/comparecmd", "internal/config", "internal/config/connection", "internal/debezium",
@@ -150,7 +151,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/command/verifycmd": {
 		"checkpoint", "internal/command", "internal/config", "internal/diagnose", "internal/observe/verify", "internal/pg",
-		"internal/record/mapping", "internal/source", "internal/wire", "sink", "slot/catalog",
+		"internal/record/mapping", "internal/relay/gaphint", "internal/source", "internal/wire", "sink", "slot/catalog",
 	},
 
 	"internal/config":            {"internal/config/template", "internal/pg", "internal/pg/stored"},
@@ -197,8 +198,8 @@ var mayImport = map[string][]string{
 	"internal/debezium/transform": {"internal/debezium/javaregex", "internal/debezium/kafkaconnect"},
 
 	"internal/diagnose": {
-		"checkpoint", "internal/kafka/client", "internal/kafka/placement", "internal/pg", "internal/pg/stored", "internal/relay/guard",
-		"internal/relay/health", "internal/relay/retention", "sink", "slot", "slot/catalog",
+		"checkpoint", "internal/kafka/client", "internal/kafka/placement", "internal/pg", "internal/pg/stored", "internal/relay/gaphint",
+		"internal/relay/guard", "internal/relay/health", "internal/relay/retention", "sink", "slot", "slot/catalog",
 	},
 	"internal/diagnose/check": {
 		"checkpoint", "decoder", "internal/config", "internal/config/connection", "internal/debezium", "internal/debezium/connectorconfig",
@@ -265,9 +266,9 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/relay": {
-		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg",
-		"internal/pg/stored", "internal/pg/streaming", "internal/record/event", "internal/record/route", "internal/record/rowchange",
-		"internal/record/tables", "internal/relay/audit", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/health",
+		"checkpoint", "decoder", "internal/kafka/client", "internal/kafka/dedup", "internal/kafka/placement", "internal/pg", "internal/pg/stored",
+		"internal/pg/streaming", "internal/record/event", "internal/record/route", "internal/record/rowchange", "internal/record/tables",
+		"internal/relay/audit", "internal/relay/backfill", "internal/relay/continuity", "internal/relay/gaphint", "internal/relay/health",
 		"internal/relay/outboxes", "internal/relay/progress", "internal/relay/quarantine", "sink", "slot", "slot/catalog", "slot/tablescan",
 	},
 	"internal/relay/outboxes": {
@@ -281,12 +282,12 @@ var mayImport = map[string][]string{
 	},
 	"internal/relay/backfill": {
 		"checkpoint", "internal/kafka/dedup", "internal/pg", "internal/pg/stored", "internal/record/zone", "internal/relay/continuity",
-		"internal/relay/health", "sink", "slot", "slot/catalog", "slot/tablescan",
+		"internal/relay/gaphint", "internal/relay/health", "sink", "slot", "slot/catalog", "slot/tablescan",
 	},
-	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "slot", "slot/catalog"},
+	"internal/relay/continuity": {"checkpoint", "internal/pg/stored", "internal/relay/gaphint", "slot", "slot/catalog"},
 	"internal/relay/guard":      {"checkpoint", "internal/pg", "internal/pg/stored", "internal/relay/continuity", "slot", "slot/catalog"},
 	"internal/relay/gaphint":    {"checkpoint", "internal/pg/stored"},
-	"internal/relay/health":     {"checkpoint", "internal/kafka/client", "internal/pg", "sink", "slot", "slot/catalog"},
+	"internal/relay/health":     {"checkpoint", "internal/kafka/client", "internal/pg", "internal/relay/gaphint", "sink", "slot", "slot/catalog"},
 	"internal/relay/job":        {"checkpoint", "internal/pg", "internal/relay/health", "slot/catalog"},
 	"internal/relay/poll": {
 		"checkpoint", "internal/pg", "internal/relay/continuity", "internal/relay/poll/cursor", "internal/relay/poll/marks",

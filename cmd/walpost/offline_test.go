@@ -22,8 +22,8 @@ func TestOfflineOfARenamedSlot(t *testing.T) {
 	r.exec("delete from walpost.checkpoint", "delete from walpost.gap",
 		`insert into walpost.checkpoint (slot, system_identifier, timeline, lsn, kafka_cluster, tables)
 		select s, '7000', 1, l::pg_lsn, 'k', array['public.outbox_events'::regclass::oid || ' public.outbox_events'] from (values ('old', '0/1'), ('new', 'F/0')) v (s, l)`,
-		`insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at, closed_because)
-		values ('new', '0/1', '0/2', 'slot_missing', '', now(), '5 events are published from the table, of 9 that it has')`,
+		`insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at, closed_as)
+		values ('new', '0/1', '0/2', 'slot_missing', '', now(), 'proven')`,
 		`insert into walpost.quarantine (slot, state, commit_lsn, ordinal, digest, reason, refusal, event_id, source_table, topic, partition, is_row, headers, record_time)
 		values ('old', 'refused', '0/10', 0, gen_random_uuid(), 'MESSAGE_TOO_LARGE', null, 'a', 'public.outbox_events', 'order', 0, false, '[]', now())`)
 	run(4, `slot "new" replaced slot "old"`, "quarantine", "retry", "--all", "--offline", "--slot=old")

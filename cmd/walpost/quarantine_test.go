@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/command/quarantinecmd"
 	"github.com/walpost/walpost/internal/diagnose"
+	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/rowchange"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -98,7 +99,7 @@ func TestWhyRowsMakeNoEvents(t *testing.T) {
 	t.Parallel()
 	const why = `event 7 in table public.outbox_events: "none" is not a partition's number`
 	list := command.ProblemsOf(diagnose.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
-		{Reason: "not_mappable", Topic: "order", Events: 1, Detail: why + "; the partition column holds 0 or more"},
+		{Reason: "not_mappable", Topic: "order", Events: 1, Refusal: stored.FailureOf("", problem.New(why, "the partition column holds 0 or more"))},
 	}}, nil, nil))
 	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(problem.Hint(list[0]), `"walpost quarantine replace"`) {
 		t.Errorf("%v\nhint: %s", list, problem.Hint(list[0]))
@@ -120,17 +121,20 @@ func TestMendLeavesTheTopic(t *testing.T) {
 func TestAdviceFollowsTheRefusal(t *testing.T) {
 	t.Parallel()
 	const message = "the value does not fit the schema"
-	row := func(size int64) string { return stored.Explain(rowchange.TooLarge(&decoder.Change{Long: size}, nil)) }
+	row := func(size int64) *stored.Failure {
+		return stored.FailureOf("", rowchange.TooLarge(&decoder.Change{Long: size}, nil))
+	}
 	for _, c := range []struct {
-		reason, detail string
-		want           []string
-		unwanted       string
+		reason   string
+		detail   *stored.Failure
+		want     []string
+		unwanted string
 	}{
-		{sink.InvalidRecord, message + "; an earlier build's hint", []string{message, "--key", "--payload"}, "earlier build"},
+		{sink.InvalidRecord, stored.FailureOf("", problem.New(message, "an earlier build's hint")), []string{message, "--key", "--payload"}, "earlier build"},
 		{sink.RowTooLarge, row(20 << 20), []string{"relay.max_event_bytes to 20MiB", "retry --code row_too_large --in-topic t"}, "replace"},
 		{sink.RowTooLarge, row(120 << 20), []string{"quarantine replace"}, "max_event_bytes"},
 	} {
-		why, hint := diagnose.ExplainReason(checkpoint.QuarantineReason{Reason: c.reason, Topic: "t", Detail: c.detail})
+		why, hint := diagnose.ExplainReason(checkpoint.QuarantineReason{Reason: c.reason, Topic: "t", Refusal: c.detail})
 		got := why + "\n" + hint.Next().String()
 		for _, want := range c.want {
 			if !strings.Contains(got, want) || strings.Contains(got, c.unwanted) {
@@ -171,7 +175,7 @@ func TestSettingForARefusedTime(t *testing.T) {
 		"recent, and no words":  {true, "", "after"},
 		"old, and no words":     {false, "", "before"},
 	} {
-		got := diagnose.Remedy(checkpoint.QuarantineReason{Reason: "INVALID_TIMESTAMP", Topic: "t", Future: c.recent, Detail: c.detail})
+		got := diagnose.Remedy(checkpoint.QuarantineReason{Reason: "INVALID_TIMESTAMP", Topic: "t", Future: c.recent, Refusal: sink.FailureOf(&client.Error{Detail: c.detail})})
 		if !strings.HasPrefix(got.String(), "set message.timestamp."+c.want+".max.ms=") {
 			t.Errorf("%s: %s", name, got)
 		}
@@ -183,7 +187,7 @@ func TestTopicThatCannotBeMade(t *testing.T) {
 	t.Parallel()
 	hint := diagnose.Remedy(checkpoint.QuarantineReason{
 		Reason: "UNKNOWN_TOPIC_OR_PARTITION", Topic: "e.f",
-		Detail: "topic e.f: the topic does not exist, and cannot be made: it collides with e_f; change the topic template or the aggregate type",
+		Refusal: stored.FailureOf(stored.TopicNotCreated, problem.New("topic e.f: the topic does not exist, and cannot be made: it collides with e_f", "change the topic template or the aggregate type")),
 	})
 	if !strings.Contains(hint.String(), "collides with e_f") || !strings.Contains(hint.String(), "replace --in-topic e.f --to-topic") || strings.Contains(hint.String(), "create topic") {
 		t.Errorf("hint %q", hint)

@@ -8,6 +8,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot"
 )
@@ -39,7 +40,7 @@ func TestQuarantineWaitsOnlyForABackfill(t *testing.T) {
 func TestRecoverIsNotRepeatedAsAHint(t *testing.T) {
 	t.Parallel()
 	for _, hint := range []*problem.Remedy{
-		checkpoint.Gap{Reason: checkpoint.SlotMissing}.Remedy(),
+		gaphint.Remedy(checkpoint.Gap{Reason: checkpoint.SlotMissing}),
 		health.RemedyOf(slot.CheckSlot(&slot.Info{Name: "s"}, "")).After(problem.Run(walpost.Init)),
 	} {
 		if rest := hint.After(problem.Run(walpost.RecoverOffline)); rest != nil || hint.After(problem.Run(walpost.Run)) == nil {

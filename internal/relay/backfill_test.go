@@ -28,8 +28,12 @@ import (
 // refilling is a store whose gap an operator wants filled.
 type refilling struct{ *left }
 
-func (l refilling) Refilled(context.Context, []checkpoint.Gap, string) error     { return l.close() }
-func (l refilling) RefillFailed(context.Context, []checkpoint.Gap, string) error { return l.close() }
+func (l refilling) Refilled(context.Context, []checkpoint.Gap, checkpoint.Backfill) error {
+	return l.close()
+}
+func (l refilling) RefillFailed(context.Context, []checkpoint.Gap, checkpoint.Backfill) error {
+	return l.close()
+}
 
 func (l refilling) close() error {
 	l.mu.Lock()

@@ -141,11 +141,11 @@ func (l *left) Unpublished(context.Context, pglogrepl.LSN) ([]checkpoint.Gap, er
 	return nil, nil
 }
 
-func (l *left) LeftOut(context.Context, uint32, uint32, int) (bool, error)   { return false, nil }
-func (l *left) Refilled(context.Context, []checkpoint.Gap, string) error     { return nil }
-func (l *left) Refilling(context.Context, int64) error                       { return nil }
-func (l *left) Maintenance(context.Context) (*checkpoint.Maintenance, error) { return nil, nil }
-func (l *left) RequestAutoRefill(context.Context) error                      { return nil }
+func (l *left) LeftOut(context.Context, uint32, uint32, int) (bool, error)            { return false, nil }
+func (l *left) Refilled(context.Context, []checkpoint.Gap, checkpoint.Backfill) error { return nil }
+func (l *left) Refilling(context.Context, int64) error                                { return nil }
+func (l *left) Maintenance(context.Context) (*checkpoint.Maintenance, error)          { return nil, nil }
+func (l *left) RequestAutoRefill(context.Context) error                               { return nil }
 func (l *left) Deleted(context.Context, []uint32) (checkpoint.Deletions, error) {
 	return checkpoint.Deletions{In: "1", All: true}, nil
 }
@@ -155,8 +155,8 @@ func (l *left) GonePartitions(context.Context, []uint32) ([]checkpoint.GoneParti
 func (l *left) DescribeTopics(context.Context, []string) (map[string]dedup.TopicInfo, error) {
 	return nil, nil
 }
-func (l *left) KeepDeleted(context.Context, checkpoint.Deletions) error      { return nil }
-func (l *left) RefillFailed(context.Context, []checkpoint.Gap, string) error { return nil }
+func (l *left) KeepDeleted(context.Context, checkpoint.Deletions) error                   { return nil }
+func (l *left) RefillFailed(context.Context, []checkpoint.Gap, checkpoint.Backfill) error { return nil }
 
 func (l *left) NoteSnapshotProgress(context.Context, string) error { return nil }
 

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/sink"
@@ -91,7 +92,7 @@ func (r *refusing) SettleTopic(_ context.Context, topic string) error {
 	return nil
 }
 
-func (r *refusing) Refuse(context.Context, *sink.Record, string, string) error {
+func (r *refusing) Refuse(context.Context, *sink.Record, *stored.Failure) error {
 	r.rows.Add(1)
 	return nil
 }

@@ -14,8 +14,8 @@ import (
 // TestWhichTopicsWait checks what the gap book and the options say together.
 func TestWhichTopicsWait(t *testing.T) {
 	t.Parallel()
-	lost := func(problem string) checkpoint.Gap {
-		return checkpoint.Gap{Reason: checkpoint.KafkaLost, Problem: problem, Lost: map[checkpoint.Partition]int64{{Topic: "t", Number: 1}: 0}}
+	lost := func(result checkpoint.Backfill) checkpoint.Gap {
+		return checkpoint.Gap{Reason: checkpoint.KafkaLost, Backfill: result, Lost: map[checkpoint.Partition]int64{{Topic: "t", Number: 1}: 0}}
 	}
 	onlyT := sink.Waiting{Topics: map[string]bool{"t": true}}
 	for name, c := range map[string]struct {
@@ -23,14 +23,14 @@ func TestWhichTopicsWait(t *testing.T) {
 		change func(*Options)
 		want   sink.Waiting
 	}{
-		"lost records":       {gap: lost(""), want: onlyT},
+		"lost records":       {gap: lost(checkpoint.Backfill{}), want: onlyT},
 		"another cluster":    {gap: checkpoint.Gap{Reason: checkpoint.AnotherKafka}, want: sink.Waiting{All: true}},
-		"a backfill failed":  {gap: lost("what is missing cannot be published: no leader"), want: onlyT},
-		"a backfill doubts":  {gap: lost("3 events are published from the table, of 3 that it has; rows were deleted")},
+		"a backfill failed":  {gap: lost(checkpoint.Backfill{Outcome: checkpoint.Failed}), want: onlyT},
+		"a backfill doubts":  {gap: lost(checkpoint.Backfill{Outcome: checkpoint.Doubtful, Published: true})},
 		"a gap of the slot":  {gap: checkpoint.Gap{Reason: checkpoint.SlotMoved}},
-		"continue":           {gap: lost(""), change: func(o *Options) { o.WaitOnLoss = false }},
-		"without backfill":   {gap: lost(""), change: func(o *Options) { o.Backfill = nil }},
-		"without quarantine": {gap: lost(""), change: func(o *Options) { o.Quarantine.Off = true }},
+		"continue":           {gap: lost(checkpoint.Backfill{}), change: func(o *Options) { o.WaitOnLoss = false }},
+		"without backfill":   {gap: lost(checkpoint.Backfill{}), change: func(o *Options) { o.Backfill = nil }},
+		"without quarantine": {gap: lost(checkpoint.Backfill{}), change: func(o *Options) { o.Quarantine.Off = true }},
 	} {
 		b := withLeft(t, &left{loaded: leftAt(100), claimed: leftAt(100)})
 		o := &b.relay.opt

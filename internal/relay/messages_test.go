@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 )
 
 // lookedAt counts how often the gaps are read.
@@ -40,7 +41,7 @@ func TestI9NothingFillsTheGap(t *testing.T) {
 			t.Errorf("%d sessions, want 1", n)
 		}
 		gaps := b.relay.Snapshot().Gaps
-		if len(gaps) != 1 || !strings.Contains(gaps[0].Hint(), "recover --give-up") || strings.Contains(gaps[0].Hint(), "from the table") {
+		if len(gaps) != 1 || !strings.Contains(gaphint.Remedy(gaps[0]).String(), "recover --give-up") || strings.Contains(gaphint.Remedy(gaps[0]).String(), "from the table") {
 			t.Errorf("gaps: %+v", gaps)
 		}
 	})

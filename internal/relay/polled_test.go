@@ -11,6 +11,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -23,15 +24,15 @@ func TestHintOfAPolledGap(t *testing.T) {
 	r := b.relay
 	r.gaps.Note(checkpoint.Gap{From: 1, To: 2, Reason: checkpoint.SlotMoved})
 	for _, g := range r.gaps.Open() {
-		if hint := g.Hint(); !strings.Contains(hint, "walpost replay --from") || !strings.Contains(hint, "recover --source poll --give-up") {
+		if hint := gaphint.Remedy(g).String(); !strings.Contains(hint, "walpost replay --from") || !strings.Contains(hint, "recover --source poll --give-up") {
 			t.Errorf("hint: %s", hint)
 		}
 		marked := g
 		marked.Marks = checkpoint.Marks{Table: "t", Column: "m"}
-		if hint := marked.Hint(); strings.Contains(hint, "walpost replay") || !strings.Contains(hint, "update t set m = null where m >= 'TIME'") {
+		if hint := gaphint.Remedy(marked).String(); strings.Contains(hint, "walpost replay") || !strings.Contains(hint, "update t set m = null where m >= 'TIME'") {
 			t.Errorf("where rows have marks, which replay refuses: %s", hint)
 		}
-		if hint := g.Anew().Hint(); !strings.Contains(hint, "walpost replay --from") {
+		if hint := gaphint.Remedy(g.Anew()).String(); !strings.Contains(hint, "walpost replay --from") {
 			t.Errorf("when a standby without the gap was promoted: %s", hint)
 		}
 	}

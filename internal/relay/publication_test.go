@@ -409,13 +409,13 @@ type complete struct {
 	problem chan string
 }
 
-func (c complete) Refilled(ctx context.Context, gaps []checkpoint.Gap, because string) error {
+func (c complete) Refilled(ctx context.Context, gaps []checkpoint.Gap, because checkpoint.Backfill) error {
 	c.problem <- ""
 	return c.refilling.Refilled(ctx, gaps, because)
 }
 
-func (c complete) RefillFailed(ctx context.Context, gaps []checkpoint.Gap, why string) error {
-	c.problem <- why
+func (c complete) RefillFailed(ctx context.Context, gaps []checkpoint.Gap, why checkpoint.Backfill) error {
+	c.problem <- why.Error.String()
 	return c.refilling.RefillFailed(ctx, gaps, why)
 }
 

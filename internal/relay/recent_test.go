@@ -17,7 +17,10 @@ import (
 
 func wantSettled(t *testing.T, r *recent, mark pglogrepl.LSN, names []string, want ...string) {
 	t.Helper()
-	got := r.settled(mark, names)
+	var got []string
+	for table, xid := range r.settled(mark, names) {
+		got = append(got, xid+" "+table)
+	}
 	slices.Sort(got)
 	if !slices.Equal(got, want) {
 		t.Errorf("at the mark %d, got %q, want %q", mark, got, want)
@@ -60,11 +63,11 @@ func TestRecentNamesARecreatedTableOnce(t *testing.T) {
 // recentStore keeps the transactions of the last save.
 type recentStore struct {
 	*left
-	saved *atomic.Pointer[[]string]
+	saved *atomic.Pointer[map[string]string]
 }
 
 func (s recentStore) Save(ctx context.Context, c checkpoint.Checkpoint, fresh bool) error {
-	s.saved.Store(&c.Recent)
+	s.saved.Store(&c.LastTransactions)
 	return s.left.Save(ctx, c, fresh)
 }
 
@@ -73,7 +76,7 @@ func TestRecentDoesNotReplaceTheTransactionsOfAnotherInstance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &left{loaded: leftAt(100), claimed: leftAt(100)}
 		b := withLeft(t, l)
-		var saved atomic.Pointer[[]string]
+		var saved atomic.Pointer[map[string]string]
 		b.useStore(recentStore{l, &saved})
 		b.start()
 		_, end := b.commit(row{"1", "a", "one"})

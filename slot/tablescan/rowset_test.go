@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot/catalog"
@@ -65,8 +66,8 @@ func TestRowsAndOrder(t *testing.T) {
 			s, err := PreviewSnapshot(t.Context(), opt)
 			must.OK(t, err)
 			defer s.Close(t.Context())
-			last := fmt.Sprintf(`{"table":%q,"column":"seq","number":103,"says":{"n":%q}}`, def, ValueDigest([]byte("3")))
-			known, err := s.Narrow(t.Context(), def, Narrowing{Rows: []string{last}, Copied: test.dumped})
+			last := stored.LastRow{Column: "seq", Number: 103, Says: map[string]string{"n": ValueDigest([]byte("3"))}}
+			known, err := s.Narrow(t.Context(), def, Narrowing{Rows: map[string]stored.LastRow{def.String(): last}, Copied: test.dumped})
 			must.OK(t, err)
 			if got, want := strings.Join(s.rows(t, 0), ""), cmp.Or(test.backfill, "456789"); got != want || known != test.known {
 				t.Errorf("backfill: rows %s by %d, want %s by %d", got, known, want, test.known)
@@ -94,7 +95,7 @@ func TestOneScan(t *testing.T) {
 	slottest.Exec(t, writer, "create table out (id int, seq bigserial, at timestamptz default now(), pad text) with (fillfactor = 10)",
 		"insert into out (id, at, pad) select n % 200, '2020-01-01', repeat('x', 900) from generate_series(1, 1000) n",
 		"create index on out using brin (at) with (pages_per_range = 8)", "create role reader login", "grant select on out to reader")
-	recent := []string{slottest.Value[string](t, writer, "insert into out (id) values (0) returning xmin::text") + " public.out"}
+	recent := map[string]string{"public.out": slottest.Value[string](t, writer, "insert into out (id) values (0) returning xmin::text")}
 	since := slottest.Value[string](t, writer, "select pg_current_xact_id()::text")
 	// The first two rows are swapped, as those of concurrent writers can be.
 	slottest.Exec(t, writer, "insert into out (id, seq) values (0, 1003)", "insert into out (id, seq) values (0, 1002), (0, 1004), (0, 1005)", "analyze out")

@@ -56,13 +56,13 @@ func TestI9Anchor(t *testing.T) {
 		since := xid()
 		run("insert into @ values (1)")
 		run("begin")
-		recent := []string{"3 public.another", xid() + " public." + tt.name}
+		recent := map[string]string{"public.another": "3", "public." + tt.name: xid()}
 		run(cmp.Or(tt.last, direct) + "; commit")
 		if !tt.young {
 			since = xid()
 		}
 		if tt.unnamed {
-			recent = recent[:1]
+			delete(recent, "public."+tt.name)
 		}
 		if tt.name == "anchor_deleted" { // else the next row could be one of the anchor's savepoints
 			run(fmt.Sprintf("do $$ begin for i in 1..%d loop perform pg_current_xact_id(); commit; end loop; end $$", subtransactions))

@@ -7,7 +7,6 @@ import (
 
 	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
@@ -262,9 +261,8 @@ func TestI2TableReplacedDuringAGapOfAllTables(t *testing.T) {
 			o.awaitConfirmed()
 			r.stop()
 			o.noRepeats("order", o.events)
-			summary := query[string](o.outbox, `select coalesce(closed_because, problem) from walpost.gap order by id limit 1`)
-			if got := stored.ParseGapProblem(summary).Summary.Events; got < 3 {
-				t.Errorf("the summary counts %d events, fewer than the first run has published: %s", got, summary)
+			if got := query[int](o.outbox, `select backfill_events from walpost.gap order by id limit 1`); got < 3 {
+				t.Errorf("the summary counts %d events, fewer than the first run has published", got)
 			}
 		})
 	}

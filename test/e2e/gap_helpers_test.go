@@ -1,13 +1,13 @@
 package e2e
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/observe/admin"
 	"github.com/walpost/walpost/internal/testkit"
@@ -71,7 +71,7 @@ func (o *outbox) usualDoubt() string {
 func (o *outbox) giveUpDoubted(doubt string) {
 	o.t.Helper()
 	for _, id := range query[[]string](o, `select array(select id::text from walpost.gap
-		where slot = $1 and closed_at is null and requested_at is null and $2 <> '' and strpos(problem, $2) > 0)`, o.slot, doubt) {
+		where slot = $1 and closed_at is null and requested_at is null and $2 <> '' and strpos(concat(backfill_error ->> 'text', backfill_error -> 'steps'), $2) > 0)`, o.slot, doubt) {
 		o.must("recover", "--give-up", doubt, "--gap", id)
 	}
 }
@@ -83,7 +83,7 @@ func (o *outbox) awaitClosed(doubt string) {
 		o.giveUpDoubted(doubt)
 		return query[bool](o, `select coalesce(bool_and(closed_at is not null), false) from walpost.gap where slot = $1`, o.slot)
 	})
-	if doubt != "" && !query[bool](o, `select bool_or(strpos(closed_because, $2) > 0) from walpost.gap where slot = $1`, o.slot, doubt) {
+	if doubt != "" && !query[bool](o, `select bool_or(strpos(closed_note, $2) > 0) from walpost.gap where slot = $1`, o.slot, doubt) {
 		o.t.Errorf("no gap stayed open with the doubt %q", doubt)
 	}
 }
@@ -178,8 +178,8 @@ func (o *outbox) healsWith(doubt string, r *relay, reason string) {
 	o.t.Helper()
 	testkit.Await(o.t, "a gap "+reason+" that is filled", func() bool {
 		o.giveUpDoubted(doubt)
-		return query[bool](o, `select coalesce(bool_and(strpos(coalesce(closed_because, ''), $3) > 0), false) from walpost.gap where slot = $1 and reason = $2`,
-			o.slot, reason, cmp.Or(doubt, "are published from the table"))
+		return query[bool](o, `select coalesce(bool_and(coalesce(case when $3 = '' then `+checkpoint.FilledSQL+` else strpos(closed_note, $3) > 0 end, false)), false) from walpost.gap where slot = $1 and reason = $2`,
+			o.slot, reason, doubt)
 	})
 	// The stream may begin once more, after what the server cannot decode.
 	testkit.Await(o.t, "status without a problem", func() bool {

@@ -157,11 +157,11 @@ func TestI6LostSlotNeedsOperator(t *testing.T) {
 		}
 	}
 	const update = `update walpost.checkpoint set written_by = pg_current_xact_id(), `
-	withGap := func(reason, problem string) func(*outbox) {
+	withGap := func(reason string, outcome checkpoint.BackfillOutcome) func(*outbox) {
 		return func(o *outbox) {
 			o.dropSlot()
 			must.OK(o.t, checkpoint.NoteGap(o.t.Context(), o.db, o.slot, checkpoint.Gap{From: 8, To: 16, Reason: reason}))
-			o.exec(`update walpost.gap set problem = $1`, problem)
+			o.exec(`update walpost.gap set backfill_outcome = nullif($1, '')`, string(outcome))
 		}
 	}
 	for reason, loseSlot := range map[string]func(*outbox){
@@ -171,7 +171,7 @@ func TestI6LostSlotNeedsOperator(t *testing.T) {
 		"another Kafka cluster": after(update + `kafka_cluster = 'another'`),
 		"operator_log":          after(`alter table walpost.operator_log add check (false) not valid`),
 		"--gap":                 withGap(checkpoint.KafkaLost, ""),
-		"--from":                withGap(checkpoint.AnotherCluster, stored.FromTime),
+		"--from":                withGap(checkpoint.AnotherCluster, checkpoint.NeedsFrom),
 		"walpost slot drop":     func(o *outbox) { o.must("slot", "drop", "--reason", "retired") },
 		"publication":           func(o *outbox) { after(`drop publication ` + o.slot)(o) },
 		"no permission to read": after(update + `role = 'pg_monitor'`),

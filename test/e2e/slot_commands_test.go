@@ -10,8 +10,8 @@ import (
 // gives up: what an operator gave up is known, with the reason.
 func (o *outbox) wantGivenUp(reason, because string) {
 	o.t.Helper()
-	if n := query[int](o, `select count(*) from walpost.gap where slot = $1 and reason = $2 and closed_because = $3 and closed_at is not null`,
-		o.slot, reason, "given up: "+because); n != 1 {
+	if n := query[int](o, `select count(*) from walpost.gap where slot = $1 and reason = $2 and closed_as = 'given_up' and closed_note = $3 and closed_at is not null`,
+		o.slot, reason, because); n != 1 {
 		o.t.Errorf("%d gaps that were given up for %q, want 1", n, because)
 	}
 }

@@ -144,7 +144,7 @@ func TestI2TenantLacksAColumn(t *testing.T) {
 		o.awaitQuarantined("true", 16)
 		o.runPlain(append([]string{"quarantine", "retry", "--code", "table_unfit"}, flags...)...)
 		o.awaitQuarantined("true", 4)
-		o.awaitQuarantined("strpos(detail, 'tombstone') > 0", 1)
+		o.awaitQuarantined("strpos(refusal::text, 'tombstone') > 0", 1)
 
 		o.exec(fmt.Sprintf(`update tenant_b.outbox set payload = '{"n": %d}' where type = 'Unfilled'`, unfilled))
 		// This finds nothing to retry if the first retry, which ends by trying each key alone, has seen the update.

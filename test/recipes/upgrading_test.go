@@ -29,12 +29,12 @@ func TestUpgradingTheRelay(t *testing.T) {
 	s.awaitFlow()
 
 	page := manual.Read(t, "upgrading.md", "The relay")
-	s.sh(relayRole, page.Inline("walpost check"))
+	s.shExit(3, relayRole, page.Inline("walpost check"))
 	s.sh(relayRole, page.Inline("config print"))
 	s.sh(ownerRole, page.Inline("walpost init"))
-	s.psql(relayRole, `select snapshot_progress, exact_lsn from walpost.checkpoint`)
-	s.stopRelay()
+	s.psql(relayRole, `select last_rows from walpost.checkpoint`)
 	s.startRelay()
+	s.awaitFlow()
 
 	s.psql(ownerRole, manual.Read(t, "reference/outbox-checks.md", "Converting a table").Block("create unique index"))
 	s.wantRefused("23505", writerRole, `

@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/quarantine"
 	"github.com/walpost/walpost/internal/testkit"
@@ -92,7 +93,7 @@ func realBackend(t *testing.T, dsn, slot string) backend {
 		retry:   func() { ok(checkpoint.Retry(ctx, conn, slot, checkpoint.Selection{})) },
 		giveUp: func() {
 			for _, g := range gaps() {
-				ok(checkpoint.CloseGap(ctx, conn, slot, g.ID, "given up: test"))
+				ok(checkpoint.CloseGap(ctx, conn, slot, g.ID, checkpoint.ClosedGivenUp, "test"))
 			}
 		},
 		discard: func(q checkpoint.Quarantined) {
@@ -221,7 +222,7 @@ func (c *caller) save() {
 		SystemID: "7000", Timeline: 1, LSN: pick(c.r, c.lsn, c.lsn, c.lsn-512, 0), KafkaCluster: pick(c.r, "k", "k", "k", "other"),
 		Offsets: c.offsets(), Foreign: pick(c.r, nil, []checkpoint.Partition{{Topic: "b", Number: 2}}), Producers: []checkpoint.Producer{{ID: c.r.Int64N(9)}},
 		InFlightBytes: c.r.Int64N(3), OnlyKafkaChanged: c.lsn%128 == 0,
-		Tables: pick(c.r, nil, []string{"1259 pg_catalog.pg_class"}), Recent: pick(c.r, nil, []string{fmt.Sprint(c.r.IntN(9), " t")}), Ahead: new(c.r.Int64N(9)),
+		Tables: pick(c.r, nil, []string{"1259 pg_catalog.pg_class"}), LastTransactions: pick(c.r, nil, map[string]string{"t": fmt.Sprint(c.r.IntN(9))}), Ahead: new(c.r.Int64N(9)),
 	}, fresh))
 }
 
@@ -274,7 +275,7 @@ func (c *caller) refill() {
 	gaps = gaps[:c.r.IntN(len(gaps)+1)]
 	c.did("refilling", c.s.Refilling(c.ctx, c.r.Int64N(9)))
 	pick(c.r, func() {}, c.noteGap, func() { c.noteGap(); c.recover() })()
-	c.did("refill ends", pick(c.r, c.s.Refilled, c.s.Refilled, c.s.RefillFailed)(c.ctx, gaps, "why"))
+	c.did("refill ends", pick(c.r, c.s.Refilled, c.s.Refilled, c.s.RefillFailed)(c.ctx, gaps, checkpoint.Backfill{Outcome: checkpoint.Failed, Error: &stored.Failure{Text: "why"}}))
 }
 
 func (c *caller) showCheckpoint() {
@@ -291,8 +292,8 @@ func (c *caller) showCheckpoint() {
 		if g.Deleted != nil {
 			deleted = *g.Deleted
 		}
-		c.say("gap", g.Reason, g.From, g.To, g.Detail, g.PublishedBefore != "", g.Requested, g.Asked, g.Problem, g.Read, g.Apart, g.Losses, g.Offsets)
-		c.say("evidence", g.Recent, deleted, strings.HasPrefix(g.CountedIn, "life 1"), g.Deletes, g.Entries, g.Tables, g.Dropped, g.FromDump())
+		c.say("gap", g.Reason, g.From, g.To, g.Detail, g.PublishedBefore != "", g.Requested, g.Asked, g.Backfill.Outcome, g.Backfill.Error.Cause(), g.Read, g.Apart, g.Losses, g.Offsets)
+		c.say("evidence", g.LastTransactions, deleted, strings.HasPrefix(g.CountedIn, "life 1"), g.Deletes, g.Entries, g.Tables, g.Dropped, g.FromDump())
 	}
 }
 
@@ -350,7 +351,7 @@ func (c *caller) release() {
 	case 0:
 		c.did("unreleased", c.s.Unreleased(c.ctx, marked, pick(c.r, -1, 0, time.Hour)))
 	case 1:
-		c.did("not tried", c.s.NotTried(c.ctx, marked, pick(c.r, 0, marked[0]), "why"))
+		c.did("not tried", c.s.NotTried(c.ctx, marked, pick(c.r, 0, marked[0]), &stored.Failure{Text: "why"}))
 	case 2:
 		c.did("orphans", c.s.Orphans(c.ctx))
 		c.did("published without a release", c.s.Published(c.ctx, marked, "published"))

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -48,13 +49,12 @@ func buildIn(t *testing.T, source, name string) string {
 // versionChange has the binaries that run one after the other.
 type versionChange struct{ first, second string }
 
-// versionChanges returns the upgrade from the baseline and the rollback to it, by the name of a subtest.
+// versionChanges returns the upgrade from the baseline, by the name of a subtest. There is no way back to its tables.
 func versionChanges(t *testing.T) map[string]versionChange {
 	t.Helper()
 	baseline := baselineWalpost(t)
 	return map[string]versionChange{
-		"upgrade":  {baseline, today(t)},
-		"rollback": {today(t), baseline},
+		"upgrade": {baseline, today(t)},
 	}
 }
 
@@ -72,4 +72,13 @@ func (s *site) runBaseline(walpost, app string) {
 	s.killInFlight(r, checkpointed+1, published, write)
 	write(published+1, written)
 	s.must(app, "", s.app, "consume", strconv.Itoa(consumed))
+}
+
+// awaitStopped waits until a relay that was killed has lost its sessions and leases, which prevent the migration.
+func (s *site) awaitStopped() {
+	s.t.Helper()
+	testkit.Await(s.t, "the relay's sessions and leases to end", func() bool {
+		return s.holds("count(*) = 0 from pg_stat_activity where datname = current_database() and application_name like 'walpost/%'") &&
+			(s.holds("to_regclass('walpost.poll_cursor') is null") || s.holds("count(*) = 0 from walpost.poll_cursor where "+checkpoint.Leased))
+	})
 }

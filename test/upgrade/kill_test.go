@@ -1,29 +1,47 @@
 package upgrade
 
 import (
+	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/runner"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// TestEachContinuesAfterAKill: the baseline and this version take turns. Each is killed with events that Kafka has and the
-// checkpoint does not, and the other finds them.
-func TestEachContinuesAfterAKill(t *testing.T) {
+// TestStepOfTheUpgrade takes the manual's step after a clean stop and after a kill. Beside the running baseline, init
+// changes nothing.
+func TestStepOfTheUpgrade(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
 	baseline, current := baselineWalpost(t), today(t)
-	s := newSite(t, false)
-	s.must(baseline, s.owner, "init", "--create-table")
-	const each = 10
-	events := 0
-	for _, binary := range []string{baseline, current, baseline} {
-		r := s.start(binary)
-		s.write(events+1, events+each)
-		s.killInFlight(r, events+each+1, events+2*each, s.write)
-		events += 2 * each
+	for name, killed := range map[string]bool{"stopped": false, "killed": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, true)
+			s.must(baseline, s.owner, "init", "--create-table", "--grant-relay", s.name+"_relay")
+			r := s.start(baseline)
+			s.write(1, 10)
+			s.awaitCheckpoint(r)
+
+			refused, _ := runner.Command(testkit.Context(t), current, s.env(s.owner), "init") // the result has the exit code
+			if refused.Code != 1 || !strings.Contains(refused.Stderr, "walpost/"+s.name+"/") || !s.holds("recent is not null from walpost.checkpoint") {
+				t.Errorf("init beside the baseline: %+v", refused)
+			}
+			if killed {
+				s.killInFlight(r, 11, 20, s.write)
+			} else {
+				s.write(11, 20)
+				r.End(syscall.SIGTERM)
+			}
+			s.awaitStopped()
+			s.write(21, 30)
+			s.must(current, s.owner, "init")
+			s.awaitHealthy(s.start(current))
+			wantOnceInOrder(t, "Kafka", s.inKafka(), 30)
+			if !s.holds("count(*) = 0 from walpost.gap") {
+				t.Error("the upgrade has opened a gap")
+			}
+		})
 	}
-	r := s.start(current)
-	s.write(events+1, events+each)
-	s.awaitCheckpoint(r)
-	wantOnceInOrder(t, "Kafka", s.inKafka(), events+each)
 }

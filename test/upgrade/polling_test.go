@@ -64,6 +64,7 @@ func (s *site) handOverPolling(binary versionChange, kind pollingKind) {
 
 	s.writeWithInvoice(written+1, total)
 	testkit.CreateTopic(t, s.brokers, s.invoiceTopic(), 1)
+	s.awaitStopped()
 	r = s.start(binary.second, flags...)
 	r.Await("the relay is ready, and Kafka has all events", func() bool {
 		status, err := r.Status(t.Context())
@@ -124,6 +125,7 @@ func (s *site) handOverBacklog(binary versionChange, kind pollingKind) {
 	}
 	s.exec("select pg_advisory_unlock(1)")
 
+	s.awaitStopped()
 	r = s.start(binary.second, kind.flags...)
 	r.Await("Kafka has the backlog", func() bool { return topic.Has(t.Context(), s.brokers, s.name, events) })
 	r.End(syscall.SIGTERM)

@@ -44,6 +44,7 @@ func TestFromBinariesDuringRelease(t *testing.T) {
 				s.killDuringRelease(binary.first, point)
 
 				s.write(quarantined+1, quarantined+10) // these must not overtake the entries
+				s.awaitStopped()
 				r := s.start(binary.second, s.invoiceFlags()...)
 				s.awaitCheckpoint(r)
 				r.Await("the quarantine is empty", func() bool { return s.hasOpenEntries(0) })

@@ -64,6 +64,7 @@ func TestFromBinariesWithSchemaIDs(t *testing.T) {
 			r.Await("the events are in quarantine", func() bool { return s.hasOpenEntries(4) })
 			s.killInFlight(r, 1, 10, writeOrders)
 
+			s.awaitStopped()
 			r = s.start(binary.second, "--debezium", file)
 			writeOrders(11, 20)
 			emit(".invoices", "1", 2, 2)

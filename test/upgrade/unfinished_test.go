@@ -11,7 +11,7 @@ import (
 )
 
 // TestFromBinariesDuringTableReads kills a relay during an initial snapshot or a backfill, and finishes the work with
-// another version: once as an upgrade, and once as a rollback.
+// another version.
 func TestFromBinariesDuringTableReads(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
@@ -79,6 +79,7 @@ func (s *site) handOver(first, second string, flags []string, unfinished string)
 
 	s.write(written+1, total)
 	testkit.CreateTopic(t, s.brokers, s.invoiceTopic(), 1)
+	s.awaitStopped()
 	r = s.start(second, flags...)
 	r.Await("the work is finished, and no gap is open", func() bool {
 		status, err := r.Status(t.Context())

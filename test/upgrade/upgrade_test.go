@@ -1,6 +1,6 @@
 // Package upgrade tests that this version continues from what earlier versions have stored.
 //
-// Tier 2 builds [testkit.BaselineCommit] from Git, and tests the upgrade from it and the rollback to it. The programs in
+// Tier 2 builds [testkit.BaselineCommit] from Git, and tests the upgrade from it. The programs in
 // testdata are compiled against both trees, so they import only the library.
 //
 // Tier 1 starts from the dumps in testdata, which are named after the commit that wrote them and never change. If a new
@@ -13,7 +13,6 @@ import (
 	"context"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -30,19 +29,18 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 
 // storedFormat is a dump of an installation: testdata/COMMIT.sql has its database, and COMMIT.jsonl its topic.
 type storedFormat struct {
-	commit   string
-	outdated bool // the relay's tables need an upgrade
+	commit string
 }
 
 // storedFormats has a dump for each format of the relay's tables and of the library's.
 var storedFormats = []storedFormat{
-	{commit: "aa63580", outdated: true}, // relay 1, library 1
-	{commit: "855be634"},                // relay 2, library 8
-	{commit: "9ad92851"},                // relay 3, library 10
-	{commit: "e6d78eb4"},                // relay 3, library 11
-	{commit: "443e8586"},                // relay 3, library 12
-	{commit: "7e85a114"},                // relay 3, library 13
-	{commit: "49fb9bb5"},                // relay 4, library 14
+	{commit: "aa63580"},  // relay 1, library 1
+	{commit: "855be634"}, // relay 2, library 8
+	{commit: "9ad92851"}, // relay 3, library 10
+	{commit: "e6d78eb4"}, // relay 3, library 11
+	{commit: "443e8586"}, // relay 3, library 12
+	{commit: "7e85a114"}, // relay 3, library 13
+	{commit: "49fb9bb5"}, // relay 4, library 14
 }
 
 // When the old relay is killed, the events up to these numbers are:
@@ -64,11 +62,11 @@ func TestFromDumps(t *testing.T) {
 			fromDump := func(t *testing.T, least bool) {
 				s := newSite(t, least)
 				s.restore(old)
-				s.carryOn(old, least)
+				s.carryOn(least)
 			}
 			// Two databases from one dump are clones, whose relays must not run at the same time.
 			t.Run("least_privileges", func(t *testing.T) { fromDump(t, true) })
-			if old.outdated { // the role decides who upgrades the tables
+			if old == storedFormats[0] || old.commit == testkit.BaselineCommit { // the role decides who upgrades the tables
 				t.Run("superuser", func(t *testing.T) { fromDump(t, false) })
 			}
 		})
@@ -87,13 +85,8 @@ func TestFromBinaries(t *testing.T) {
 			if *update && least {
 				s.dump()
 			}
-			r := s.carryOn(storedFormat{commit: testkit.BaselineCommit}, least)
-
-			// A rollback: the baseline's relay works with the upgraded tables.
-			r.End(syscall.SIGTERM)
-			s.write(total+1, total+10)
-			s.awaitCheckpoint(s.start(walpost))
-			wantOnceInOrder(t, "Kafka after a rollback", s.inKafka(), total+10)
+			s.awaitStopped()
+			s.carryOn(least)
 		})
 	}
 }
@@ -102,23 +95,29 @@ func TestFromBinaries(t *testing.T) {
 // up the checkpoint once init has run.
 func TestRelayBeforeInit(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, true)
-	s.restore(storedFormats[0])
-	r := s.start(today(t))
-	confirmed := "confirmed_flush_lsn >= '" + s.walEnd() + "' from pg_replication_slots where slot_name = '{name}'"
-	r.Await("the slot has confirmed the backlog", func() bool { return s.holds(confirmed) })
-	s.wantOutdated()
-	if log := r.Log(); !strings.Contains(log, "have version 1") || !strings.Contains(log, "walpost init") {
-		t.Error("the relay does not report the version and the command")
+	for _, old := range []storedFormat{storedFormats[0], {commit: testkit.BaselineCommit}} {
+		t.Run(old.commit, func(t *testing.T) {
+			s := newSite(t, true)
+			s.restore(old)
+			r := s.start(today(t))
+			confirmed := "confirmed_flush_lsn >= '" + s.walEnd() + "' from pg_replication_slots where slot_name = '{name}'"
+			r.Await("the slot has confirmed the backlog", func() bool { return s.holds(confirmed) })
+			s.wantOutdated()
+			if log := r.Log(); !strings.Contains(log, "are outdated") || !strings.Contains(log, "walpost init") {
+				t.Error("the relay does not report the version and the command")
+			}
+			s.must(today(t), s.owner, "init")
+			s.awaitHealthy(r)
+		})
 	}
-	s.must(today(t), s.owner, "init")
-	s.awaitHealthy(r)
 }
 
 func (s *site) wantOutdated() {
 	s.t.Helper()
-	if got := s.status(); got.Code != 3 || !strings.Contains(got.Stderr, "have version 1") || !strings.Contains(got.Stdout+got.Stderr, `run "walpost init`) {
+	if got := s.status(); got.Code != 3 || !strings.Contains(got.Stderr, "are outdated") || !strings.Contains(got.Stdout+got.Stderr, `run "walpost init`) {
 		s.t.Errorf("status on outdated tables: %+v", got)
+	} else if strings.Contains(got.Stdout, "none detected") {
+		s.t.Errorf("status knows of no gap, although it cannot read them: %+v", got)
 	}
 }
 
@@ -139,13 +138,11 @@ func (s *site) awaitHealthy(r *relaytest.Relay) {
 
 // carryOn continues with the relay and the library of this checkout. Only a relay that may not
 // alter outdated tables needs a step by hand.
-func (s *site) carryOn(old storedFormat, least bool) *relaytest.Relay {
+func (s *site) carryOn(least bool) {
 	t, ctx := s.t, s.t.Context()
-	if old.outdated {
-		s.wantOutdated()
-		if least {
-			s.must(today(t), s.owner, "init")
-		}
+	s.wantOutdated()
+	if least {
+		s.must(today(t), s.owner, "init")
 	}
 	_, err := outbox.Migrate(ctx, testkit.Connect(t, s.owner), outbox.MigrateOptions{})
 	must.OK(t, err)
@@ -171,7 +168,6 @@ func (s *site) carryOn(old storedFormat, least bool) *relaytest.Relay {
 	}
 	must.OK(t, s.db.QueryRow(ctx, "select array(select n from public.effects order by id)").Scan(&numbers))
 	wantOnceInOrder(t, "the consumer's effects", numbers, total)
-	return r
 }
 
 func (s *site) inKafka() (numbers []int) {

@@ -98,8 +98,8 @@ func TestForgedRecords(t *testing.T) {
 	base, own := oneEvent(t)
 	must.OK(t, (&checkpoint.Replay{Run: "saved", Slot: base.Slot, Selection: []byte("{}")}).Save(t.Context(), base.Conn))
 	must.OK(t, (&checkpoint.Operation{Run: "logged", Slot: base.Slot, Command: "walpost replay"}).Log(t.Context(), base.Conn, ""))
-	testkit.ExecOn(t, base.Conn, `insert into walpost.gap (slot, from_lsn, reason, description, noted_at, closed_at, closed_because)
-		values ($1, '0/0', '', '', now() + interval '1 hour', now() + interval '2 hours', '1 events are published from the table, of 1 that it has')`, base.Slot)
+	testkit.ExecOn(t, base.Conn, `insert into walpost.gap (slot, from_lsn, reason, description, noted_at, closed_at, backfill_events)
+		values ($1, '0/0', '', '', now() + interval '1 hour', now() + interval '2 hours', 1)`, base.Slot)
 	testkit.ExecOn(t, base.Conn, `insert into walpost.kafka_only (slot, topic, partition, log_offset, events, event_id, key, record_time, uncertain)
 		values ($1, 'order', 7, 0, 1, $2, 'a', now(), false)`, base.Slot, string(own.Headers[0].Value))
 	base.Topics = func(string) bool { return true }

@@ -1,9 +1,7 @@
 package stored
 
 import (
-	"slices"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -58,45 +56,6 @@ var recentEntries = []string{"771 public.outbox_events", lastRowEntry, `772 publ
 
 var lastTransactions = map[string]string{
 	"public.outbox_events": "771", `public."a b"`: "772", `"wanted:1 x".new`: "4294967295", `b"`: "", "public.outbox": "",
-}
-
-func TestLastTransaction(t *testing.T) {
-	t.Parallel()
-	for table, want := range lastTransactions {
-		xid, found := LastTransaction(recentEntries, table)
-		equal(t, table, xid, want)
-		equal(t, table+" found", found, want != "")
-	}
-	equal(t, "entry", LastTransactionEntry(`public."a b"`, 800), `800 public."a b"`)
-}
-
-func TestLastRow(t *testing.T) {
-	t.Parallel()
-	row := LastRow{Table: `public."a b"`, Column: "id", Number: 90, Says: map[string]string{"id": "0a1b2c3d", "note": ""}}
-	equal(t, "encoded", row.String(), lastRowEntry)
-	same(t, "decoded", LastRows(append([]string{"only"}, recentEntries...)), []LastRow{row})
-}
-
-func TestGapFlags(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		entries []string
-		flags   GapFlags
-	}{
-		{[]string{}, GapFlags{}},
-		{[]string{"only", "new"}, GapFlags{Only: true, NewTables: true}},
-		{[]string{"asked", "wanted:all"}, GapFlags{Asked: true, WantedAll: true}},
-		{[]string{"wanted:2026-03-04T05:06:07.000000008Z"}, GapFlags{WantedFrom: time.Date(2026, 3, 4, 6, 6, 7, 8, time.FixedZone("", 3600))}},
-	} {
-		same(t, "encoded", c.flags.Entries(), c.entries)
-		flags, others, err := CutGapFlags(slices.Concat(recentEntries, c.entries))
-		must.OK(t, err)
-		same(t, "flags", flags, c.flags)
-		same(t, "others", others, recentEntries)
-	}
-	if _, _, err := CutGapFlags([]string{"wanted:yesterday"}); err == nil {
-		t.Error("a malformed time is accepted")
-	}
 }
 
 func TestInVain(t *testing.T) {
@@ -206,4 +165,11 @@ func TestRewrittenPartition(t *testing.T) {
 	p := NewRewrittenPartition(16400, 16415, `public."day 1"`)
 	equal(t, "encoded", p, `16400/16415 public."day 1"`)
 	equal(t, "name", p.Name(), `public."day 1"`)
+}
+
+func equal[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: got %#v, want %#v", what, got, want)
+	}
 }

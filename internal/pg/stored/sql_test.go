@@ -37,24 +37,6 @@ func TestSQL(t *testing.T) {
 		equal(t, "no OID in a bare name", value[bool](t, conn, "oid is null and name = $1"+from, `"7 up".outbox`), true)
 	})
 
-	t.Run("recent", func(t *testing.T) {
-		for table, want := range lastTransactions {
-			equal(t, table, value[string](t, conn, LastTransactionSQL("$1::text[]", "$2"), recentEntries, table), want)
-		}
-		same(t, "rows", value[[]string](t, conn, "array_agg(row_table) from "+RecentSQL("$1::text[]")+" r where is_row", recentEntries), []string{LastRows(recentEntries)[0].Table})
-	})
-
-	t.Run("gap flags", func(t *testing.T) {
-		with := func(recent []string, f GapFlags) []string {
-			return value[[]string](t, conn, WithGapFlagsSQL("$1::text[]", "$2::text[]"), recent, f.Entries())
-		}
-		recent := []string{lastRowEntry, `7 "wanted:1 x".new`, "only", "asked", "wanted:2026-03-04T05:06:07Z"}
-		same(t, "asked again", with(recent, GapFlags{Asked: true}), []string{recent[0], recent[1], "only", recent[4], "asked"})
-		same(t, "all wanted", with(recent, GapFlags{Asked: true, WantedAll: true}), []string{recent[0], recent[1], "only", "asked", "wanted:all"})
-		equal(t, "only", value[bool](t, conn, OnlyFlagSQL("$1::text[]"), recent), true)
-		equal(t, "not only", value[bool](t, conn, OnlyFlagSQL("$1::text[]"), recentEntries), false)
-	})
-
 	t.Run("mark", func(t *testing.T) {
 		const mark = `{"Name":"walpost","OID":16423,"Insert":true,"Tables":[{"Schema":"7 up","Name":"it's \"x\"","OID":4294967295,"Membership":16424}]}`
 		equal(t, "tables", value[string](t, conn, "concat_ws('|', oid, schema, name) from "+MarkTablesSQL("$1")+" t", mark), `4294967295|7 up|it's "x"`)
@@ -120,23 +102,6 @@ func TestSQL(t *testing.T) {
 			for other, parts := range sources {
 				equal(t, string(s+" and "+other), value[bool](t, conn, SameRelaySQL("$1::text", "$2::text"), s, other), want.cursor == parts.cursor && want.of == parts.of)
 			}
-		}
-	})
-
-	t.Run("gap texts", func(t *testing.T) {
-		summary := Summary{Events: 3, Rows: 5}.With("why")
-		for _, p := range []string{"", summary, summary + "; rows were deleted", GivenUp + summary, "bad value " + summary} {
-			equal(t, p, value[bool](t, conn, BackfilledSQL("$1::text"), p), ParseGapProblem(p).Backfilled)
-			equal(t, p, value[bool](t, conn, GivenUpSQL("$1::text"), p), p == GivenUp+summary)
-		}
-		equal(t, "reason", value[string](t, conn, GivenUpReasonSQL("$1::text"), "given up: it's a test"), "it's a test")
-	})
-
-	t.Run("quarantine details", func(t *testing.T) {
-		for _, d := range []string{"", "too large; raise it", "too large; raise it; not tried: no leader; start a broker"} {
-			equal(t, d, value[bool](t, conn, NotTriedSQL("$1::text"), d), ParseQuarantineDetail(d).NotTried)
-			with := value[string](t, conn, WithNotTriedSQL("$1::text", "$2::text"), d, "denied; grant it")
-			equal(t, d, with, ParseQuarantineDetail(d).Refusal.Stored()+"; not tried: denied; grant it")
 		}
 	})
 

@@ -1,7 +1,8 @@
 package audit
 
 import (
-	"strings"
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/walpost/walpost/decoder"
@@ -25,7 +26,7 @@ func TestPumpDoesNotWaitForTheColumnLookup(t *testing.T) {
 		saw("8")
 		return "seq"
 	})
-	if len(got) != 1 || !strings.Contains(got[0], `"number":7,`) {
+	if len(got) != 1 || slices.Collect(maps.Values(got))[0].Number != 7 {
 		t.Errorf("got %q, want the row from before the lookup", got)
 	}
 }

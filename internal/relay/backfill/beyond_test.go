@@ -22,16 +22,16 @@ func TestWithBeyond(t *testing.T) {
 		"a table's gap":    {Verdict{Gaps: []checkpoint.Gap{{Reason: checkpoint.PublicationChanged, Only: true}}, Proof: "p"}, beyond, nil},
 		"a topic's gap":    {Verdict{Gaps: []checkpoint.Gap{{Reason: checkpoint.KafkaLost}}, Proof: "p"}, beyond, nil},
 		"a lost slot":      {Verdict{Gaps: lost, Proof: "p"}, beyond, []string{beyond}},
-		"an unproven gap":  {Verdict{Gaps: lost, Doubt: deleted, Unproven: true}, beyond, []string{beyond}},
+		"an unproven gap":  {Verdict{Gaps: lost, Doubt: deleted, Outcome: checkpoint.Unproven}, beyond, []string{beyond}},
 		"and another loss": {Verdict{Gaps: lost, Doubt: deleted}, beyond, []string{deleted.Text, beyond}},
 	} {
 		got := test.verdict.withBeyond(test.beyond)
-		if got.Unproven || (got.Doubt != nil) != (test.doubts != nil) || (got.Proof != "") != (test.doubts == nil) {
+		if got.Unproven() || (got.Doubt != nil) != (test.doubts != nil) || (got.Proof != "") != (test.doubts == nil) {
 			t.Errorf("%s: got %+v", name, got)
 		}
 		for _, doubt := range test.doubts {
-			if !strings.Contains(got.Stored(0), doubt) {
-				t.Errorf("%s: %q lacks %q", name, got.Stored(0), doubt)
+			if !strings.Contains(got.Stored(0).Error.String(), doubt) {
+				t.Errorf("%s: %q lacks %q", name, got.Stored(0).Error.String(), doubt)
 			}
 		}
 	}

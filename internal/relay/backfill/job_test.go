@@ -3,7 +3,8 @@ package backfill
 import (
 	"context"
 	"errors"
-	"slices"
+	"maps"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/dedup"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot/catalog"
@@ -49,7 +51,8 @@ type tables struct {
 
 	newer *time.Time // when the oldest row after the numbered one was written
 
-	anchoredBy, narrowedBy []string
+	anchoredBy map[string]string
+	narrowedBy map[string]stored.LastRow
 }
 
 func definition(oid uint32, name string) *catalog.Definition {
@@ -106,7 +109,7 @@ func concludeDeclared(t *testing.T, store Store, rows Rows, declared bool, gaps 
 // TestI9ProofCoversEveryGap checks gaps that are filled together, where the one noted last began first.
 func TestI9ProofCoversEveryGap(t *testing.T) {
 	t.Parallel()
-	newer := checkpoint.Gap{Reason: checkpoint.SlotLost, PublishedBefore: "900", CountedIn: "now", Deleted: new(int64(5)), Recent: []string{"899 public.outbox_events"}}
+	newer := checkpoint.Gap{Reason: checkpoint.SlotLost, PublishedBefore: "900", CountedIn: "now", Deleted: new(int64(5)), LastTransactions: map[string]string{"public.outbox_events": "899"}}
 	for _, tt := range []struct {
 		countedIn string
 		deleted   int64
@@ -116,14 +119,14 @@ func TestI9ProofCoversEveryGap(t *testing.T) {
 		{"now", 2, "3 rows were deleted"},
 		{"before a crash", 5, counterReset},
 	} {
-		older := checkpoint.Gap{Reason: checkpoint.SlotMoved, PublishedBefore: "700", CountedIn: tt.countedIn, Deleted: &tt.deleted, Recent: []string{"699 public.outbox_events"}}
+		older := checkpoint.Gap{Reason: checkpoint.SlotMoved, PublishedBefore: "700", CountedIn: tt.countedIn, Deleted: &tt.deleted, LastRows: map[string]stored.LastRow{"t": {Number: 699}}, LastTransactions: map[string]string{"public.outbox_events": "699"}}
 		rows := outbox()
 		v := conclude(t, &store{deleted: 5}, rows, newer, older)
 		if (v.Doubt == nil) != (tt.doubt == "") || v.Doubt != nil && !strings.Contains(v.Doubt.Text, tt.doubt) {
 			t.Errorf("%+v: verdict %+v", tt, v)
 		}
-		if !slices.Equal(rows.anchoredBy, older.Recent) || !slices.Equal(rows.narrowedBy, older.Recent) {
-			t.Errorf("%+v: anchored by %q and narrowed by %q, want %q", tt, rows.anchoredBy, rows.narrowedBy, older.Recent)
+		if !maps.Equal(rows.anchoredBy, older.LastTransactions) || !reflect.DeepEqual(rows.narrowedBy, older.LastRows) {
+			t.Errorf("%+v: anchored by %q and narrowed by %v, want those of %+v", tt, rows.anchoredBy, rows.narrowedBy, older)
 		}
 	}
 }
@@ -132,7 +135,7 @@ func TestI9ProofCoversEveryGap(t *testing.T) {
 func TestI9AnchorProvesNothingAfterACounterReset(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []string{checkpoint.Upgraded, checkpoint.AnotherCluster, checkpoint.SlotMissing} {
-		if v := conclude(t, &store{}, outbox(), checkpoint.Gap{Reason: reason, CountedIn: "before"}); !v.Unproven {
+		if v := conclude(t, &store{}, outbox(), checkpoint.Gap{Reason: reason, CountedIn: "before"}); !v.Unproven() {
 			t.Errorf("%s: verdict %+v", reason, v)
 		}
 	}
@@ -141,11 +144,11 @@ func TestI9AnchorProvesNothingAfterACounterReset(t *testing.T) {
 // TestI9GapFromBeforeADump checks that the rows of a gap that was open at a dump are not left out as published.
 func TestI9GapFromBeforeADump(t *testing.T) {
 	t.Parallel()
-	open := checkpoint.Gap{Reason: checkpoint.SlotMoved, PublishedBefore: "700", Recent: []string{`{"number": 10}`}}
-	dump := checkpoint.Gap{Reason: checkpoint.AnotherCluster, Recent: []string{`{"number": 90}`}}
+	open := checkpoint.Gap{Reason: checkpoint.SlotMoved, PublishedBefore: "700", LastRows: map[string]stored.LastRow{"t": {Number: 10}}}
+	dump := checkpoint.Gap{Reason: checkpoint.AnotherCluster, LastRows: map[string]stored.LastRow{"t": {Number: 90}}}
 	rows := outbox()
-	if conclude(t, &store{}, rows, open, dump); !slices.Equal(rows.narrowedBy, open.Recent) {
-		t.Errorf("rows up to %q are left out, want %q", rows.narrowedBy, open.Recent)
+	if conclude(t, &store{}, rows, open, dump); !reflect.DeepEqual(rows.narrowedBy, open.LastRows) {
+		t.Errorf("rows up to %v are left out, want %v", rows.narrowedBy, open.LastRows)
 	}
 }
 

@@ -110,7 +110,7 @@ func TestWasStreamed(t *testing.T) {
 		"known":                   {own, nil, true},
 		"created during the gap":  {nil, nil, false},
 		"replaced during the gap": {[]string{"1 public.a", "2 public.a"}, nil, false},
-		"left to the operator":    {own, []checkpoint.Gap{{Only: true, Entries: own, Problem: "nothing was sent"}}, false},
+		"left to the operator":    {own, []checkpoint.Gap{{Only: true, Entries: own, Backfill: checkpoint.Backfill{Outcome: checkpoint.NeedsFrom}}}, false},
 	} {
 		plan, _ := Next([]checkpoint.Gap{{Reason: checkpoint.SlotLost, PublishedBefore: "700", Entries: tt.entries}})
 		if got := (&Job{Plan: plan}).wasStreamed(table, tt.open); got != tt.want {

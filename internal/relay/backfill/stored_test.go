@@ -1,60 +1,45 @@
 package backfill
 
 import (
-	"cmp"
-	"flag"
-	"maps"
-	"os"
-	"slices"
+	"errors"
 	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg/stored"
-	"github.com/walpost/walpost/internal/testkit/must"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden files")
-
-// TestDoubtsGolden records each kind of doubt as it is stored. test/upgrade checks what walpost decides from
-// these texts.
-func TestDoubtsGolden(t *testing.T) {
+func TestDoubtsHaveTheirCodeAndNeverGiveUpNext(t *testing.T) {
 	t.Parallel()
-	var got string
-	refusals := sampleRefusals(t.Context())
-	for _, name := range slices.Sorted(maps.Keys(refusals)) {
-		got += name + ": " + stored.Explain(refusals[name]) + "\n"
+	results := map[string]checkpoint.Backfill{}
+	for name, why := range sampleRefusals(t.Context()) {
+		if undecided, ok := errors.AsType[*UndecidedError](why); ok {
+			why = undecided.Doubt
+		}
+		if errors.Is(why, ErrNeedsFrom) == (name == "dropped_before_backfill") {
+			t.Errorf("%s: wrong about whether it needs --from", name)
+		}
+		results[name] = checkpoint.Backfill{Outcome: checkpoint.Failed, Error: stored.FailureOf("", why)}
 	}
-	doubts := sampleDoubts()
-	for _, name := range slices.Sorted(maps.Keys(doubts)) {
-		v := doubts[name]
-		v.Summary = cmp.Or(v.Summary, stored.Summary{Events: 5, Rows: 9})
-		got += name + ": " + v.Stored(0x9000) + "\n"
+	for name, v := range sampleDoubts() {
+		results[name] = v.Stored(0x9000)
 	}
-	const file = "testdata/doubts.golden"
-	if *update {
-		must.OK(t, os.WriteFile(file, []byte(got), 0o644))
+	for name, want := range map[string]checkpoint.BackfillOutcome{
+		"counter_off": checkpoint.Unproven, "counter_reset": checkpoint.Unproven, "long_transaction": checkpoint.AwaitsTransaction,
+		"truncated": checkpoint.Doubtful, "deleted": checkpoint.Doubtful, "declaration_void": checkpoint.DeclarationVoid,
+	} {
+		if got := results[name].Outcome; got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
 	}
-	want, err := os.ReadFile(file)
-	must.OK(t, err)
-	if got != string(want) {
-		t.Errorf("run this test with -update, and then the shard upgrade; got:\n%s", got)
-	}
-}
-
-func TestNoStoredDoubtGivesUpNext(t *testing.T) {
-	t.Parallel()
-	doubts, err := os.ReadFile("testdata/doubts.golden")
-	must.OK(t, err)
-	for line := range strings.Lines(string(doubts)) {
-		name, text, _ := strings.Cut(line, ": ")
-		gap := checkpoint.Gap{ID: 7, Problem: text}
-		next := gap.Remedy().Next().String()
-		if next == "" || strings.Contains(next, "--give-up") {
+	for name, result := range results {
+		remedy := gaphint.Remedy(checkpoint.Gap{ID: 7, To: 0x9000, Backfill: result})
+		if next := remedy.Next().String(); next == "" || strings.Contains(next, "--give-up") {
 			t.Errorf("%s: the next step is %q", name, next)
 		}
-		if strings.Contains(text, "--give-up") && !strings.Contains(gap.Hint(), "--give-up REASON --gap 7") {
-			t.Errorf("%s: the hint lacks the alternative: %s", name, gap.Hint())
+		if strings.Contains(result.Error.String(), "--give-up") && !strings.Contains(remedy.String(), "--give-up REASON --gap 7") {
+			t.Errorf("%s: the hint lacks the alternative: %s", name, remedy)
 		}
 	}
 }

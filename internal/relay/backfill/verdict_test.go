@@ -8,7 +8,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot/catalog"
@@ -16,11 +15,11 @@ import (
 
 func outcomeOf(v Verdict) string {
 	switch {
-	case v.Proof == stored.OnDeclaration:
+	case v.Outcome == checkpoint.Declared:
 		return "declared"
 	case v.Doubt == nil:
 		return "proven"
-	case v.Unproven:
+	case v.Unproven():
 		return "unproven"
 	}
 	return "doubted"
@@ -120,7 +119,7 @@ func TestI9RecheckWaitsForTheTransaction(t *testing.T) {
 	t.Parallel()
 	for deleted, want := range []string{"proven", "doubted"} {
 		gap := gapOfTable(definition(1, "outbox"))
-		gap.Problem = stored.Summary{Events: 1, Rows: 1}.Unproven(50, problem.New("7"+stored.Unreported, "wait"))
+		gap.Backfill = checkpoint.Backfill{Outcome: checkpoint.AwaitsTransaction, At: time.Now(), Published: true, Events: 1, Rows: 1, UnprovenTo: 50}
 		counts := &statistics{now: checkpoint.Deletions{In: "now", Busy: []string{"7 1/1"}, ByTable: map[uint32]checkpoint.Deletions{}}}
 		var recheck Recheck
 		now := time.Now()

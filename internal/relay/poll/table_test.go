@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/relay/gaphint"
 	"github.com/walpost/walpost/internal/relay/poll"
 	"github.com/walpost/walpost/internal/source/setup"
 	"github.com/walpost/walpost/internal/testkit"
@@ -187,14 +188,14 @@ func TestI9CursorMadeAnew(t *testing.T) {
 			must.OK(t, again())
 		}
 		gaps, err := checkpoint.OpenGaps(t.Context(), db, "walpost.poll")
-		if err != nil || len(gaps) != i+1 || !strings.Contains(gaps[i].String(), "recreated") || !strings.Contains(gaps[i].String(), "2026-01-02T03:04:05Z") {
+		if err != nil || len(gaps) != i+1 || !strings.Contains(gaphint.Describe(gaps[i]), "recreated") || !strings.Contains(gaphint.Describe(gaps[i]), "2026-01-02T03:04:05Z") {
 			t.Fatalf("got %+v, %v", gaps, err)
 		}
 		var follows bool
 		if err := db.QueryRow(t.Context(), "select c.lsn - '0/0' = p.position from walpost.checkpoint c, walpost.poll_cursor p").Scan(&follows); err != nil || !follows {
 			t.Errorf("the checkpoint is not where the cursor begins: %v", err)
 		}
-		if hint := gaps[i].Hint(); !strings.Contains(hint, "walpost replay --from") || !strings.Contains(hint, fmt.Sprintf("--give-up REASON --gap %d", gaps[i].ID)) {
+		if hint := gaphint.Remedy(gaps[i]).String(); !strings.Contains(hint, "walpost replay --from") || !strings.Contains(hint, fmt.Sprintf("--give-up REASON --gap %d", gaps[i].ID)) {
 			t.Errorf("hint: %s", hint)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/sink"
 )
@@ -41,13 +42,13 @@ func TestRowTooLargeEndsNoSecondRelay(t *testing.T) {
 		read++
 		return &sink.Record{Topic: "t"}, true, nil
 	}
-	large := checkpoint.Quarantined{ID: 7, Topic: "t", Key: []byte("a"), Row: true, Reason: sink.RowTooLarge, Detail: "26214400 bytes", RetryAt: time.Now()}
+	large := checkpoint.Quarantined{ID: 7, Topic: "t", Key: []byte("a"), Row: true, Reason: sink.RowTooLarge, Refusal: &stored.Failure{Text: "26214400 bytes"}, RetryAt: time.Now()}
 	for range 2 {
 		must.OK(t, q.Begin(t.Context(), &checkpoint.InQuarantine{
 			Open: []checkpoint.Unpublished{{ID: 9, Remade: true}}, Releasing: []checkpoint.Quarantined{large, {ID: 8, Topic: "t", Key: []byte("a")}},
 		}))
 		large = store.kept[len(store.kept)-1]
-		if read > 0 || large.ID != 7 || !large.RetryAt.IsZero() || strings.Count(large.Detail, "a relay ended") != 1 || !slices.Equal(store.unreleased, []int64{8}) {
+		if read > 0 || large.ID != 7 || !large.RetryAt.IsZero() || strings.Count(large.Refusal.Text, "a relay ended") != 1 || !slices.Equal(store.unreleased, []int64{8}) {
 			t.Fatalf("read %d times, waits as %+v; to be released again: %v", read, large, store.unreleased)
 		}
 	}

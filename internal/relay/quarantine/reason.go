@@ -54,3 +54,12 @@ func retryIn(reason string, attempts int) time.Duration {
 func tooLarge(entry *checkpoint.Quarantined) bool {
 	return entry.Row && entry.Reason == sink.RowTooLarge
 }
+
+// afterExit returns a refusal with a note that a relay exited while it published the event.
+func afterExit(f *stored.Failure) *stored.Failure {
+	if f.Is(stored.RelayExited) {
+		return f
+	}
+	const note = "a relay ended while it published this event, perhaps for want of memory. Before that: "
+	return stored.FailureOf(stored.RelayExited, problem.New(note+f.Cause(), f.Remedy()))
+}

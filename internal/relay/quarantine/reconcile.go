@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -49,10 +47,7 @@ func reconcile(entries *checkpoint.InQuarantine, f kafkaFacts) plan {
 		}
 		p.openAtStart[e.Digest] = e.ID
 		if tooLarge(&e) {
-			if !e.Refusal.Is(stored.RelayExited) {
-				e.Refusal = stored.FailureOf(stored.RelayExited, problem.New(
-					"a relay ended while it published this event, perhaps for want of memory. Before that: "+e.Refusal.Cause(), e.Refusal.Remedy()))
-			}
+			e.Refusal = afterExit(e.Refusal)
 			e.RetryAt = time.Time{}
 			p.oversized = append(p.oversized, e)
 		} else {

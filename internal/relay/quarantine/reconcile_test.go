@@ -10,7 +10,6 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/kafka/dedup"
-	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/sink"
 )
 
@@ -35,7 +34,7 @@ func TestReconcile(t *testing.T) {
 	noTopic := func(e *checkpoint.Quarantined) { e.Topic = "" }
 	message := func(e *checkpoint.Quarantined) { e.Table = "" }
 	requested := func(e *checkpoint.Quarantined) { e.RetryAt = then }
-	crashed := func(e *checkpoint.Quarantined) { e.Detail = stored.AfterCrash("") }
+	crashed := func(e *checkpoint.Quarantined) { e.Refusal = afterExit(nil) }
 	oversized := func(e *checkpoint.Quarantined) {
 		e.Row = true
 		e.Reason = sink.RowTooLarge

@@ -96,7 +96,7 @@ func (p *place) mark(last string) {
 	now, err := catalog.CheckPublication(p.t.Context(), p.conn, p.slot, []catalog.Table{outboxTable})
 	must.OK(p.t, err)
 	p.exec(`update walpost.checkpoint set lsn = pg_current_wal_lsn(), published_before = pg_snapshot_xmin(pg_current_snapshot()), publication = $2,
-		tables = array[$3], kafka_cluster = 'k', recent = array[$4::text || ' public.outbox_events'] where slot = $1`,
+		tables = array[$3], kafka_cluster = 'k', last_transactions = jsonb_build_object('public.outbox_events', $4::text) where slot = $1`,
 		p.slot, now.Mark(), fmt.Sprintf("%d public.outbox_events", now.Tables[0].OID), last)
 }
 

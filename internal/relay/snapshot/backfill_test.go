@@ -12,6 +12,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/pg"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/record/tables"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/testkit"
@@ -51,7 +52,7 @@ func TestI9TruncatedBesideARewrittenTable(t *testing.T) {
 				t.Errorf("%s has new rows: %t, %t, %v", entry, written, known, err)
 			}
 		}
-		known, err := m.Narrow(t.Context(), m.tables[0], tablescan.Narrowing{Rows: []string{`{"table": "public.a", "column": "seq", "number": 5}`}})
+		known, err := m.Narrow(t.Context(), m.tables[0], tablescan.Narrowing{Rows: map[string]stored.LastRow{"public.a": {Column: "seq", Number: 5}}})
 		must.OK(t, err)
 		if known != tablescan.ByNumber || b.Kept != want || b.NeverTruncated != want {
 			t.Errorf("%s: a is known by %d, want by its numbers; b has %+v", truncate, known, b)
