@@ -21,12 +21,9 @@ func TestUpgradingTheRelay(t *testing.T) {
 	s.shExit(3, relayRole, "walpost status")
 
 	s.psql(ownerRole, `
-		alter table walpost.checkpoint drop column snapshot_progress, drop column exact_lsn, drop column exact_epoch;
-		alter table walpost.checkpoint_offset drop column last_write;
-		comment on table walpost.checkpoint is 'walpost schema version 2';
+		alter table walpost.checkpoint drop column last_transactions, drop column last_rows, add column recent text[] not null default '{}';
+comment on table walpost.checkpoint is 'walpost schema version 4';
 		drop index outbox_events_versions`)
-	s.startRelay()
-	s.awaitFlow()
 
 	page := manual.Read(t, "upgrading.md", "The relay")
 	s.shExit(3, relayRole, page.Inline("walpost check"))

@@ -77,7 +77,7 @@ func (s *site) restore(old storedFormat) {
 	must.OK(t, err)
 	s.exec(`update walpost.checkpoint set system_identifier = (select system_identifier from pg_control_system()),
 		lsn = (select confirmed_flush_lsn from pg_replication_slots where slot_name = slot), kafka_cluster = '` + cluster.ClusterID + `'`)
-	if !old.outdated {
+	if old != storedFormats[0] {
 		s.exec(relocate)
 	}
 	testkit.Exec(t, s.admin, rows[checkpointed:]...)
