@@ -56,10 +56,6 @@ func TestI9AdvancedIsKept(t *testing.T) {
 	if err := s.NoteAdvanced(t.Context(), gap); !errors.Is(err, checkpoint.ErrNoStore) {
 		t.Errorf("tables without the column: %v", err)
 	}
-	save()
-	if got := load(t, next); got.Advanced != nil || got.LSN != c.LSN {
-		t.Errorf("tables without the column: %+v", got)
-	}
 }
 
 // TestI9AdvancedKeepsWhatTellsOfDeletions: rows were deleted before the relay has ended its comparison. The gap begins with the

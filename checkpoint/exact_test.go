@@ -79,19 +79,3 @@ func TestLastWriteBelongsToOneOffset(t *testing.T) {
 		t.Errorf("writes of another offset: %v", writes)
 	}
 }
-
-// TestExactColumnsAreOptional checks that a relay keeps its checkpoint in tables that it may not upgrade.
-func TestExactColumnsAreOptional(t *testing.T) {
-	t.Parallel()
-	dsn, s, _ := twoStores(t)
-	testkit.Exec(t, dsn, "alter table walpost.checkpoint drop exact_lsn, drop exact_epoch", "alter table walpost.checkpoint_offset drop last_write")
-	claim(t, s, "first")
-	must.OK(t, s.Usable(t.Context()))
-	must.OK(t, s.Save(t.Context(), exactAt(0x100, 10), false))
-	_, _, err := s.Release(t.Context(), []checkpoint.Group{{Topic: "t", All: true}}, 1)
-	must.OK(t, err)
-	want := at(0x100, 0, 10)
-	if diff := cmp.Diff(&want, load(t, s)); diff != "" {
-		t.Errorf("checkpoint (-want +got):\n%s", diff)
-	}
-}

@@ -74,7 +74,7 @@ func TestI9HintOffersNoBlindCheck(t *testing.T) {
 			g.Polled, g.Marks, g.Reason = true, marks, checkpoint.PublicationChanged
 			known := len(g.Dropped)+len(g.Replaced)+len(g.Younger) > 0
 			if hint := gaphint.Remedy(g).String(); !strings.Contains(hint, "the application's data") || known && strings.Contains(hint, "verify") || known != strings.Contains(gaphint.Describe(g), "public.t") {
-				t.Errorf("%s\n%s", g, hint)
+				t.Errorf("%s\n%s", gaphint.Describe(g), hint)
 			}
 		}
 	}
@@ -638,7 +638,7 @@ func TestI9ReasonIsNoBackfill(t *testing.T) {
 		values ('old', '7000', 1, '0/110', 'k', '{42 public.outbox}'), ('new', '7000', 1, '0/300', 'k', '{42 public.outbox}')`,
 		`insert into walpost.gap (slot, from_lsn, to_lsn, reason, description, closed_at) values ('new', '0/100', '0/200', 'slot_missing', '', now())`)
 	for because, want := range map[string]bool{"proven": true, "declared": true, "confirmed": true, "given_up": false, "other_slot": false, "other_database": false} {
-		testkit.ExecOn(t, conn, "update walpost.gap set closed_as = $1", because)
+		testkit.ExecOn(t, conn, "update walpost.gap set closed_as = $1::text, backfill_events = case when $1::text in ('proven', 'declared', 'confirmed') then 5 end", because)
 		filled, err := checkpoint.FilledGaps(t.Context(), conn, "new")
 		must.OK(t, err)
 		next, err := checkpoint.SuccessorOf(t.Context(), conn, "old", 0x120)

@@ -127,7 +127,7 @@ func TestPinnedOperator(t *testing.T) {
 		} {
 			for range kind.count {
 				q := streamEvent(len(list)+1, kind.state, "a")
-				if q.RetryAt = kind.retry; kind.why != "" {
+				if q.RetryAt, q.Refusal = kind.retry, nil; kind.why != "" {
 					q.Refusal = failureWith(kind.why)
 				}
 				list, all = append(list, q), append(all, len(list)+1)

@@ -183,7 +183,7 @@ func TestPinnedRelease(t *testing.T) {
 		p.keep(refusedEvent(1, "a"), behindEvent(2, "a"), refusedEvent(3, "b"), refusedEvent(4, "c"), refusedEvent(5, "d"))
 		ids := p.ids(2, 3, 4)
 		p.want(int64(2))(p.store.NoteOvertaken(p.ctx, []checkpoint.Overtaken{{ID: ids[0]}, {ID: ids[1], By: pastDay(104)}, {ID: ids[2], By: pastDay(103)}}))
-		p.wantEntries("refused|reason1|detail1; refused|newer_in_kafka|Kafka h; refused|newer_in_kafka|Kafka h; refused|reason4|detail4; refused|reason5|detail5", "state, reason, left(detail, 7)")
+		p.wantEntries("refused|reason1|detail1; refused|newer_in_kafka|Kafka h; refused|newer_in_kafka|Kafka h; refused|reason4|detail4; refused|reason5|detail5", "state, reason, left(refusal ->> 'text', 7)")
 		p.wantPair(int64(1), []string{"orders"})(checkpoint.CountDiscarded(p.ctx, p.db, p.slot, p.numbered(3)))
 		p.want(p.numbered(3).Numbers)(checkpoint.Retry(p.ctx, p.db, p.slot, p.numbered(3)))
 		p.wantRows("e3|behind|||t|walpost-discarded|it may have been discarded before",

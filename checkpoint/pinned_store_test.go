@@ -81,7 +81,7 @@ func TestPinnedCheckpoint(t *testing.T) {
 			*got.Unpublished = got.Unpublished.Truncate(time.Hour)
 			p.equal(&want, got)
 		}
-		p.wantCheckpoint(`{"9 public.a"}`, "recent")
+		p.wantCheckpoint(`{"public.a": "9"}`, "last_transactions")
 		p.want(want.TopicIDs)(p.store.TopicIDs(p.ctx, "other"))
 		p.want(map[string]string{})(p.store.TopicIDs(p.ctx, "kafka"))
 		p.want([]string{"users"})(p.store.TopicsWithoutID(p.ctx, "other"))

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -155,6 +156,7 @@ func (s Schema) Migration() string {
 // state before and after. It neither creates tables nor restores dropped ones: events may be missing then, which
 // "walpost init" deals with.
 func (s *Store) Migrate(ctx context.Context) (before, after Schema, err error) {
+	var blocked error
 	err = s.do(ctx, "upgrade the tables", func(ctx context.Context, conn *pgx.Conn) error {
 		before, err = ReadSchema(ctx, conn)
 		if after = before; err == nil && before.Outdated() && !pg.IsPooled(s.connConfig) {
@@ -178,9 +180,13 @@ func (s *Store) Migrate(ctx context.Context) (before, after Schema, err error) {
 		if conn.PgConn().TxStatus() != 'I' { // behind a pooler, do has begun a transaction
 			return migrate()
 		}
-		return pgx.BeginFunc(ctx, conn, func(pgx.Tx) error { return migrate() })
+		err := pgx.BeginFunc(ctx, conn, func(pgx.Tx) error { return migrate() })
+		if pg.SQLState(err) == pgerrcode.ObjectInUse { // an error would end the session, and its mark
+			blocked, err = pg.Describe(err), nil
+		}
+		return err
 	})
-	if err != nil {
+	if err = cmp.Or(err, blocked); err != nil {
 		after = before
 	}
 	return before, after, err

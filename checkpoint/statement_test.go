@@ -180,7 +180,13 @@ func TestFilledTextStaysText(t *testing.T) {
 
 func TestReleasedMigrationsAreUnchanged(t *testing.T) {
 	t.Parallel()
-	for i, want := range []string{"75f3611ec4898673fcf594f68c7ee6c93b1490da0599e3a7867f9e88b0cd8b56", "f60bacc81f8eaa99bb08e24f1a26311e156fcef59b9bda4f7d9d728f79be9b67"} {
+	for i, want := range []string{
+		"75f3611ec4898673fcf594f68c7ee6c93b1490da0599e3a7867f9e88b0cd8b56",
+		"f60bacc81f8eaa99bb08e24f1a26311e156fcef59b9bda4f7d9d728f79be9b67",
+		"3cf22472551bedb6ff6192d35692d6316ac0c90ab25518ca326c385c79c5d65a",
+		"f5fdb043310c4916227e7550ee9374d296dd5df93efc6bbf4414c7a6355b8430",
+		"73aed191f2e46e1f383fc438d27831c6a466aabd4257ae2fe142e6bae6d13def",
+	} {
 		if got := fmt.Sprintf("%x", sha256.Sum256([]byte(readSQL(migrations[i])))); got != want {
 			t.Errorf("%s has changed: add a migration instead", migrations[i])
 		}

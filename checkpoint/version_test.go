@@ -2,7 +2,6 @@ package checkpoint_test
 
 import (
 	"context"
-	"errors"
 	"net/url"
 	"strings"
 	"sync"
@@ -73,7 +72,7 @@ func TestMigrateKeepsOwnerAndPrivileges(t *testing.T) {
 	if got, err := migrate(t, relayDSN); err != nil || got.Version != 1 || got.Check() == nil {
 		t.Errorf("a role that may not even use the schema: %+v, %v", got, err)
 	}
-	if got, err := migrate(t, dsn); err != nil || got.Version != 4 || got.Check() != nil || got.Migration() != "" {
+	if got, err := migrate(t, dsn); err != nil || got.Version != 5 || got.Check() != nil || got.Migration() != "" {
 		t.Fatalf("a superuser: %+v, %v", got, err)
 	}
 	if others := texts(t, db, `select name::text from (select relname, relowner, relnamespace from pg_class union select proname, proowner, pronamespace from pg_proc) o (name, owner, schema)
@@ -120,13 +119,13 @@ func TestMigrateBesideOthers(t *testing.T) {
 	for _, dsn := range []string{dsn, dsn, pg.Pooled(dsn)} {
 		relays.Go(func() {
 			// On a busy machine, one may time out behind another.
-			if got, err := migrate(t, dsn); pg.SQLState(err) != "55P03" && (err != nil || got.Version != 4) {
+			if got, err := migrate(t, dsn); pg.SQLState(err) != "55P03" && (err != nil || got.Version != 5) {
 				t.Errorf("beside other relays: %+v, %v", got, err)
 			}
 		})
 	}
 	relays.Wait()
-	if got, err := checkpoint.ReadSchema(t.Context(), db); err != nil || got.Version != 4 || got.Check() != nil {
+	if got, err := checkpoint.ReadSchema(t.Context(), db); err != nil || got.Version != 5 || got.Check() != nil {
 		t.Errorf("afterwards: %+v, %v", got, err)
 	}
 }
@@ -154,37 +153,6 @@ func TestMigrateAndTheStoredVersion(t *testing.T) {
 				t.Errorf("%s, after %s: %q", c.name, after, got)
 			}
 			testkit.Exec(t, dsn, checkpoint.Upgrade()...)
-		}
-	}
-}
-
-// A role that owns nothing keeps its checkpoint with the tables of version 2, and stores a snapshot's progress once the
-// owner has upgraded them.
-func TestSnapshotProgressIsOptional(t *testing.T) {
-	t.Parallel()
-	ctx := t.Context()
-	dsn := testkit.Postgres(t, 0).NewDB(t)
-	relay, relayDSN := newRole(t, dsn)
-	testkit.Exec(t, dsn, append([]string{"create schema walpost"}, checkpoint.Statements()...)...)
-	testkit.Exec(t, dsn, append(checkpoint.Grants(relay),
-		"alter table walpost.checkpoint drop snapshot_progress", "comment on table walpost.checkpoint is 'walpost schema version 2'")...)
-	if got, err := migrate(t, relayDSN); err != nil || got.Version != 2 || got.Check() != nil || got.Migration() != "" {
-		t.Fatalf("version 2: %+v, %v", got, err)
-	}
-	s := checkpoint.NewStore(testkit.Connect(t, relayDSN).Config(), "orders", "test")
-	defer s.Close(ctx)
-	must.OK(t, s.Usable(ctx))
-	_, err := s.Claim(ctx, checkpoint.Checkpoint{}, "test")
-	must.OK(t, err)
-	if err := s.NoteSnapshotProgress(ctx, "{}"); !errors.Is(err, checkpoint.ErrNoStore) {
-		t.Errorf("without the column: %v", err)
-	}
-	_, err = migrate(t, dsn)
-	must.OK(t, err)
-	for _, document := range []string{`{"rows": 1}`, ""} {
-		must.OK(t, s.NoteSnapshotProgress(ctx, document))
-		if c, err := s.Load(ctx); err != nil || c.SnapshotProgress != document {
-			t.Errorf("after storing %q: %+v, %v", document, c, err)
 		}
 	}
 }

@@ -14,7 +14,7 @@ with updated as (
          kafka_before = nullif(@kafka_before, ''), kafka_after = nullif(@kafka_after, ''),
          -- Lengthening adds only the transactions for which a backfill has waited. Another change needs another backfill.
          ({{BackfillColumns()}}) = (select {{BackfillColumns()}} where (
-           reason = 'another_kafka' and (kafka_before, kafka_after) is distinct from (@kafka_before, @kafka_after)
+           reason = 'another_kafka' and (kafka_before, kafka_after) is distinct from (nullif(@kafka_before, ''), nullif(@kafka_after, ''))
            or reason = 'publication_changed' and not @lengthened and @to::pg_lsn > to_lsn and backfill_events is not null) is not true),
          tables = tables || array(select t.entry from {{stored.Tables(@tables::text[])}} t where t.replaced and t.entry <> all (tables))
    where slot = @slot and closed_at is null and from_lsn = @from::pg_lsn and reason = @reason

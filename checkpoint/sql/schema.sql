@@ -30,7 +30,7 @@ begin
     with sessions as (
       select pid, application_name as name, substring(application_name from '^walpost/[^/]+/([0-9a-f]{12})(?:@|$)') as instance from pg_stat_activity
        where datname = current_database() and application_name like 'walpost/%' and {{stored.MayRelay(split_part(application_name,'/',2))}})
-    select marked, array(select name || ' (PID ' || pid || ')' from sessions where instance <> all (marked)
+    select marked, array(select name || ' (PID ' || pid || ')' from sessions where instance is not null and instance <> all (marked)
                              or instance is null and pid in (select active_pid from pg_replication_slots) order by name desc) into newer, relays
       from (select array_remove(newer, null) || array(select instance from sessions join pg_locks using (pid)
                     where locktype = 'advisory' and (classid, objid) = (1466002544, 5) and instance is not null)) m (marked);

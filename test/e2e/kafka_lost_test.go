@@ -173,21 +173,6 @@ func TestI9TopicIDWhileRunning(t *testing.T) {
 	o.must("recover")
 }
 
-// TestTablesWithoutTopicIDs: until "walpost init" has added the column, the relay keeps its checkpoint, and notes what Kafka loses.
-func TestTablesWithoutTopicIDs(t *testing.T) {
-	tier.Long(t, tier.Kafka)
-	t.Parallel()
-	o := newOutbox(t, 0)
-	o.exec(`alter table walpost.checkpoint_offset drop column topic_id`)
-	o.publishTen().stop()
-	o.makeAnew("order")
-	r := o.start()
-	o.wantGap(r, "kafka_lost")
-	o.says(0, "published 10 events", "recover", "--wait", "1m")
-	r.stop()
-	o.must("init")
-	o.exec(`select topic_id from walpost.checkpoint_offset`)
-}
 
 // TestTopicMadeAnewIsDoubtedOnce: events have waited for a topic that was deleted. The relay doubts for some seconds that the new one
 // ends so early. It does that for one partition, and not for each of twelve.

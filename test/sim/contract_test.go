@@ -249,6 +249,9 @@ func (c *caller) noteGap() {
 		From: pick[pglogrepl.LSN](c.r, 8, 16), To: pick(c.r, 0, c.lsn), Detail: pick(c.r, "one", "two"), PublishedBefore: pick(c.r, "", "3"), Lengthened: c.r.IntN(8) == 0,
 		Reason: pick(c.r, checkpoint.SlotMissing, checkpoint.SlotMoved, checkpoint.KafkaLost, checkpoint.AnotherKafka),
 	}
+	if g.Reason == checkpoint.AnotherKafka {
+		g.KafkaBefore, g.KafkaAfter = "zero", g.Detail
+	}
 	switch g.Reason {
 	case checkpoint.KafkaLost:
 		g.From, g.Lost = 0, c.offsets()
