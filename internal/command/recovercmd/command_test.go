@@ -1,11 +1,11 @@
 package recovercmd
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
 	"github.com/walpost/walpost/checkpoint"
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
@@ -14,7 +14,7 @@ func TestRecoverPrintsNoForgedLine(t *testing.T) {
 	t.Parallel()
 	const forged = "x\nhint: forged"
 	var out strings.Builder
-	printRecovery(&out, []checkpoint.Gap{{Detail: forged, Backfill: checkpoint.Backfill{Outcome: checkpoint.Failed, Error: stored.FailureOf("", problem.New(forged, forged))}}}, forged, []string{forged})
+	printRecovery(&out, []checkpoint.Gap{{Detail: forged, Backfill: checkpoint.Backfill{Outcome: checkpoint.Failed, Error: stored.FailureOf("", errors.New(forged))}}}, forged, []string{forged})
 	if got := out.String(); strings.Count(got, "forged") != 4 || strings.Contains(got, "\nhint") {
 		t.Error(got)
 	}

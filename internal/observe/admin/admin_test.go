@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -65,7 +66,7 @@ func TestHintsAreComplete(t *testing.T) {
 	s := setup(t, snapshot, nil)
 	s.opt.RelayFlags = func(c walpost.Command) walpost.Command { return c.For("--slot flagged") }
 	for path, want := range map[string]int{"/readyz": 1, "/status.json": 7} {
-		if _, body := ask(s, path, here); strings.Count(body, `"hint":`) != want || strings.Count(body, " --slot flagged") != want {
+		if _, body := ask(s, path, here); strings.Count(body, `"hint":`) != want || len(regexp.MustCompile(`"hint":"(?:[^"\\]|\\.)* --slot flagged`).FindAllString(body, -1)) != want {
 			t.Errorf("%s: want %d hints with the flags in %s", path, want, body)
 		}
 	}

@@ -78,8 +78,7 @@ func (j *Job) swappedTables() *problem.Error {
 		doubt.Text += ": " + strings.Join(unique(others), ", ") + " may have had that name"
 	}
 	if j.SlotIntact() {
-		doubt.Fix = problem.If("that table was in the publication",
-			"its rows may have been streamed: check Kafka first, and leave those out; %s", doubt.Remedy())
+		doubt.Fix = doubt.Fix.Prefix("if that table was in the publication, its rows may have been streamed: check Kafka first, and leave those out; ")
 	}
 	return doubt
 }

@@ -41,7 +41,7 @@ func TestTableThatMovedToAnotherSlot(t *testing.T) {
 	} {
 		doubt := conclude(t, &store{others: []checkpoint.OtherSlot{other}}, others{outbox()}, gap).Doubt
 		named := doubt != nil && strings.Contains(doubt.Text, "public.other")
-		if named != (hint != "") || named && (!strings.HasPrefix(doubt.Hint(), hint) || strings.Contains(doubt.Text, "--slot b ") != other.Reads) {
+		if named != (hint != "") || named && (!strings.Contains(doubt.Hint(), hint) || strings.Contains(doubt.Text, "--slot b ") != other.Reads) {
 			t.Errorf("%+v: doubt %+v", other, doubt)
 		}
 	}

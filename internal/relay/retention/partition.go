@@ -198,6 +198,9 @@ func (s *Sweeper) makeFuturePartitions(ctx context.Context, def *catalog.Definit
 			made = append(made, def.Schema+"."+name)
 		}
 	}
+	if err == nil {
+		return made, nil
+	}
 	e := &problem.Error{Kind: catalog.ErrTable, Text: "create future partitions of " + def.String() + ": " + err.Error(), Err: err}
 	switch pg.SQLState(err) {
 	case pgerrcode.LockNotAvailable:

@@ -433,7 +433,7 @@ func (s *Sweeper) CheckPrivileges(ctx context.Context, tables []Table) error {
 
 // refused says which right is lacking.
 func (s *Sweeper) refused(ctx context.Context, t *Table, err error) error {
-	e := &problem.Error{Kind: catalog.ErrDenied, Text: "delete published rows of " + t.Def.String() + ": " + err.Error(), Err: err}
+	e := &problem.Error{Kind: catalog.ErrDenied, Text: fmt.Sprintf("delete published rows of %s: %v", t.Def.String(), err), Err: err}
 	switch state := pg.SQLState(err); {
 	case state == pgerrcode.InsufficientPrivilege && !errors.Is(err, checkpoint.ErrNoStore):
 		role, ways, failed := s.missingGrants(ctx, *t)

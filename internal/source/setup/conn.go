@@ -174,9 +174,12 @@ func explainStandby(err error, steps []Step) error {
 }
 
 func needsPrimary(why string, cause error) error {
+	if cause != nil {
+		why += ": " + cause.Error()
+	}
 	return &problem.Error{
 		Kind: catalog.ErrServer, Err: cause,
-		Text: "the server is a standby, and " + why + ": " + cause.Error(),
+		Text: "the server is a standby, and " + why,
 		Fix:  problem.Plain("name the primary in --dsn as well as the standby"),
 	}
 }
