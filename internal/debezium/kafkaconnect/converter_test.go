@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -94,7 +95,7 @@ func compare(t *testing.T, name string, c Converter, s *Schema, v Value, want *s
 	case want != nil && len(*want) > 0 && (*want)[0] == '!':
 		if err == nil {
 			t.Errorf("%s: got %q, want an error", name, out)
-		} else if h, ok := err.(interface{ Hint() string }); !ok || h.Hint() == "" {
+		} else if problem.Hint(err) == "" {
 			t.Errorf("%s: no hint for %v", name, err)
 		}
 		if len(out) != 0 {

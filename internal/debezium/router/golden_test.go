@@ -254,7 +254,7 @@ func checkReject(t *testing.T, err error) {
 	if err == nil {
 		return
 	}
-	if h, ok := err.(interface{ Hint() string }); !ok || h.Hint() == "" {
+	if problem.Hint(err) == "" {
 		t.Errorf("no hint: %v", err)
 	}
 }
