@@ -41,6 +41,8 @@ record Batch(Inbox inbox, long position, List<ConsumerRecord<byte[], byte[]>> re
                 call(handler, row, guard);
                 Assert.state(TransactionSynchronizationManager.getSynchronizations().size() == callbacks,
                         "A listener has registered a transaction synchronization, as @TransactionalEventListener does");
+                Assert.state(database.jpa() == null || !database.jpa().hasWorkAtCommit(),
+                        "Hibernate has work for the commit, as after an optimistic lock mode or with Envers");
                 database.clearEntities();
                 handled++;
             }

@@ -4,6 +4,7 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.stream.Stream;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
+import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.jspecify.annotations.Nullable;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
@@ -46,6 +47,11 @@ record Jpa(EntityManagerFactory factory) {
             throw new IllegalTransactionStateException("emit needs an open transaction, and Hibernate has already ended it");
         }
         session.getJdbcCoordinator().executeBatch();
+    }
+
+    /** Reports whether Hibernate has put off work until the commit, as for an optimistic lock mode or for Envers. Detaching would drop it. */
+    boolean hasWorkAtCommit() {
+        return HIBERNATE && entityManager().getDelegate() instanceof SessionImplementor session && session.getActionQueue().hasBeforeTransactionActions();
     }
 
     /** Detaches the current transaction's entities. */

@@ -10,7 +10,9 @@ import static org.awaitility.Awaitility.await;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.Id;
+import jakarta.persistence.LockModeType;
 import jakarta.persistence.Table;
+import jakarta.persistence.Version;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -68,6 +70,39 @@ class BatchIT {
             awaitRows(context, "select concat_ws(' ', id, paid, events) from tally", "batched 100 100", "released 2 2");
             assertThat(select(context, "select max(n) from (select count(*) n from processed_events group by xmin::text) sizes")).containsExactly("20");
             assertThat(select(context, "select count(distinct p.xmin::text) from processed_events p join parked_events using (event_id)")).containsExactly("4");
+        });
+    }
+
+    @Entity(name = "Ledger")
+    @Table(name = "ledger")
+    static class Ledger {
+        @Id
+        String id;
+        @Version
+        long version;
+    }
+
+    /** Uses a lock mode that Hibernate carries out at the commit, and only for an entity that is still managed. */
+    static class Incrementer {
+        @Autowired
+        private EntityManager entities;
+
+        @OutboxListener("OrderPlaced")
+        void increment() {
+            entities.find(Ledger.class, "main", LockModeType.OPTIMISTIC_FORCE_INCREMENT);
+        }
+    }
+
+    @Test
+    void hibernatesWorkAtTheCommitIsNotLost() throws Exception {
+        TestTopic topic = TestTopic.create(1);
+        topic.send(0, IntStream.range(0, 30).mapToObj(n -> placed("order " + n)).toList());
+        TestService.withJpa().withPropertyValues("test.entity=" + Ledger.class.getName()).withPropertyValues(topic.consumer("batch=10"))
+                .withBean(Incrementer.class).run(context -> {
+            context.getBean(JdbcTemplate.class).update("insert into ledger (id, version) values ('main', 0)");
+            context.getBean(OutboxConsumers.class).start();
+            awaitRows(context, "select next_offset from consumer_starts", "30");
+            assertThat(select(context, "select version from ledger")).containsExactly("30");
         });
     }
 
