@@ -2,15 +2,18 @@
 
 import os
 from collections.abc import Iterator
+from functools import partial
+from types import SimpleNamespace
 
 import django
 import psycopg
 import pytest
 from django.conf import settings
-from frameworks import URL, Django, Framework, Psycopg, SQLAlchemy
+from frameworks import URL, AsyncSQLAlchemy, Django, Framework, Psycopg, SQLAlchemy
 from psycopg.conninfo import conninfo_to_dict
 
 import walpost
+from walpost._outbox import known_tables
 
 
 def pytest_configure() -> None:
@@ -34,7 +37,8 @@ def empty() -> Iterator[psycopg.Connection]:
     """A connection in autocommit to a database without tables."""
     with psycopg.connect(URL, autocommit=True) as connection:
         connection.execute("set lock_timeout = '20s'")  # a failed test may have left a transaction open
-        connection.execute("drop schema if exists public, other, walpost cascade; create schema public")
+        connection.execute('drop schema if exists public, other, walpost, "In box" cascade; create schema public')
+        known_tables.clear()
         yield connection
     django.db.connections.close_all()
 
@@ -46,9 +50,27 @@ def db(empty: psycopg.Connection) -> psycopg.Connection:
     return empty
 
 
-@pytest.fixture(params=["psycopg", "sqlalchemy+psycopg", "sqlalchemy+psycopg2", "django"])
+@pytest.fixture
+def clock(monkeypatch: pytest.MonkeyPatch) -> list[float]:
+    """The inbox's time, which passes only when a test adds to it."""
+    now = [0.0]
+    monkeypatch.setattr("walpost._inbox.time", SimpleNamespace(monotonic=lambda: now[0]))
+    return now
+
+
+@pytest.fixture(
+    params=["psycopg", "sqlalchemy+psycopg", "sqlalchemy+psycopg2", "async+psycopg", "async+asyncpg", "django"]
+)
 def framework(request: pytest.FixtureRequest, db: psycopg.Connection) -> Iterator[Framework]:
-    name, _, driver = request.param.partition("+")
-    chosen = SQLAlchemy(driver) if driver else {"psycopg": Psycopg, "django": Django}[name]()
+    name, *driver = request.param.split("+")
+    chosen = {"psycopg": Psycopg, "sqlalchemy": SQLAlchemy, "async": AsyncSQLAlchemy, "django": Django}[name](*driver)
     yield chosen
     chosen.close()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> None:
+    """Run a test with an asynchronous engine in SQLAlchemy's greenlet, so that it reads as with the others."""
+    framework = pyfuncitem.funcargs.get("framework")
+    if isinstance(framework, AsyncSQLAlchemy):
+        pyfuncitem.obj = partial(framework.run, pyfuncitem.obj)

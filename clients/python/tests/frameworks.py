@@ -1,5 +1,6 @@
 """One interface to the three frameworks, so that a test runs with each."""
 
+import asyncio
 import os
 import time
 from collections.abc import Callable
@@ -9,7 +10,9 @@ from typing import Any
 import psycopg
 import sqlalchemy
 from django.db import connection, transaction
+from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession, create_async_engine
 from sqlalchemy.orm import Session
+from sqlalchemy.util import await_only, greenlet_spawn
 
 import walpost.django
 import walpost.psycopg
@@ -20,6 +23,10 @@ URL = os.environ["DATABASE_URL"]
 
 def url_for(driver: str) -> sqlalchemy.URL:
     return sqlalchemy.make_url(URL).set(drivername=f"postgresql+{driver}")
+
+
+def create_async(driver: str) -> AsyncEngine:
+    return create_async_engine(url_for(driver).set(query={}), poolclass=sqlalchemy.NullPool)
 
 
 def column(db: psycopg.Connection, sql: str) -> list[Any]:
@@ -61,6 +68,47 @@ class SQLAlchemy:
         session.execute(sqlalchemy.text(sql))
 
 
+class AsyncSQLAlchemy(SQLAlchemy):
+    """Wraps a test's synchronous handlers in coroutine functions, and awaits the asynchronous tester."""
+
+    def __init__(self, driver: str) -> None:
+        self._loop = asyncio.Runner()
+        self._engine = create_async(driver)
+        self._session = AsyncSession(self._engine)
+        self.transaction = self._session.sync_session.begin
+
+    def run(self, function: Callable[..., Any], **arguments: Any) -> None:
+        self._loop.run(greenlet_spawn(function, **arguments))
+
+    def emit(self, *arguments: Any, **options: Any) -> Any:
+        return await_only(walpost.sqlalchemy.aemit(self._session, *arguments, **options))
+
+    def consumer(self, **options: Any) -> Any:
+        consumer = walpost.sqlalchemy.Consumer(self._engine, **options)
+        on = consumer.on
+
+        def register(decorate: Callable[..., Any], handler: Callable[..., Any]) -> None:
+            @decorate
+            async def handle(event: Any, session: AsyncSession) -> Any:
+                return await session.run_sync(partial(handler, event))
+
+        consumer.on = lambda *types, **choices: partial(register, on(*types, **choices))
+        return consumer
+
+    def tester(self, **options: Any) -> Any:
+        tester = walpost.sqlalchemy.AsyncOutboxTester(self._session, **options)
+
+        class Awaiting:
+            def __getattr__(self, name: str) -> Callable[..., Any]:
+                return lambda *arguments: await_only(getattr(tester, name)(*arguments))
+
+        return Awaiting()
+
+    def close(self) -> None:
+        with self._loop:
+            self._loop.run(self._session.close())
+
+
 class Django:
     def __init__(self) -> None:
         self.transaction = transaction.atomic
@@ -71,6 +119,14 @@ class Django:
 
     def execute(self, sql: str) -> None:
         connection.cursor().execute(sql)
+
+
+def emit_in_handler(handle: Any, *arguments: Any) -> None:
+    """Emit with the session or connection that a handler has got after its event, if any."""
+    if not handle:
+        walpost.django.emit(*arguments)
+    else:
+        (walpost.sqlalchemy if isinstance(handle[0], Session) else walpost.psycopg).emit(*handle, *arguments)
 
 
 Framework = Psycopg | SQLAlchemy | Django

@@ -1,5 +1,7 @@
 import asyncio
 import json
+import subprocess
+import sys
 from contextlib import suppress
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -117,6 +119,88 @@ def test_sqlalchemy_refuses_autocommit(db: psycopg.Connection, driver: str) -> N
     engine = sqlalchemy.create_engine(url_for(driver), isolation_level="AUTOCOMMIT")
     with pytest.raises(NoTransactionError), Session(engine) as session, session.begin():
         walpost.sqlalchemy.emit(session, *PLACED)
+
+
+def test_sqlalchemy_refuses_an_event_after_its_changes_commit(db: psycopg.Connection) -> None:
+    def announce(handle: Session | sqlalchemy.Connection, key: str) -> None:
+        walpost.sqlalchemy.emit(handle, "order", key, "Placed", {})
+
+    def commit_new(key: str) -> Effect:
+        effect = Effect(id=key)
+        session.add(effect)
+        with session.begin_nested():
+            pass
+        session.commit()
+        return effect
+
+    with Session(sqlalchemy.create_engine(url_for("psycopg"))) as session:
+        with pytest.raises(NoTransactionError, match=r"session.connection\(\)"):
+            announce(session, commit_new("late").id)
+        announce(session, "unrelated")
+        session.commit()
+
+        key = commit_new("connection").id
+        announce(session.connection(), key)
+        session.commit()
+
+        commit_new("explicit")
+        with session.begin():
+            announce(session, "explicit")
+
+        key = commit_new("core").id
+        session.execute(sqlalchemy.update(Effect).values(id=Effect.id))
+        announce(session, key)
+        session.commit()
+
+        session.add(effect := Effect(id="twice"))
+        for _ in range(2):
+            announce(session, effect.id)
+            session.commit()
+    expected = ["unrelated", "connection", "explicit", "core", "twice", "twice"]
+    assert column(db, "select aggregate_id from outbox_events order by seq") == expected
+
+
+@pytest.mark.parametrize(
+    "hook", ["before_flush", "after_flush", "after_flush_postexec", "before_insert", "after_insert"]
+)
+def test_sqlalchemy_emits_in_flush_hooks(db: psycopg.Connection, hook: str) -> None:
+    def announce(*_: object) -> None:
+        walpost.sqlalchemy.emit(session, *PLACED)
+
+    with Session(sqlalchemy.create_engine(url_for("psycopg"))) as session:
+        target = session if "flush" in hook else Effect
+        sqlalchemy.event.listen(target, hook, announce)
+        session.add(Effect(id="1"))
+        try:
+            session.commit()
+        finally:
+            sqlalchemy.event.remove(target, hook, announce)
+    assert column(db, "select aggregate_id from outbox_events join effect on id = aggregate_id") == ["1"]
+
+
+@pytest.mark.parametrize("payload_type", ["jsonb", "varchar(8000)"])
+def test_debeziums_table(framework: Framework, db: psycopg.Connection, payload_type: str) -> None:
+    names = "aggregatetype varchar(255), aggregateid varchar(255), type varchar(255)"
+    db.execute(f"create table outboxevent (id uuid primary key, {names}, payload {payload_type})")
+    emit = partial(framework.emit, *PLACED, table="outboxevent")
+    with trace.use_span(trace.NonRecordingSpan(trace.SpanContext(1, 2, False))), framework.transaction():
+        ids = [emit(), emit(schema_version=1, headers={})]
+        for option in {"version": 1}, {"schema_version": 2}, {"tenant_id": "acme"}, {"headers": {"a": "b"}}:
+            with pytest.raises(ValueError, match="no column"):
+                emit(**option)
+    with pytest.raises(Exception, match="bytes|bytea"), framework.transaction():
+        framework.emit("order", 1, "Placed", b"{}", table="outboxevent")
+    events = framework.tester(table="outboxevent").emitted()
+    assert [(e.id, e.aggregate_type, e.aggregate_id, e.type, e.payload) for e in events] == [
+        (event_id, "order", "1", "Placed", PLACED[3]) for event_id in ids
+    ]
+
+
+def test_a_writer_imports_no_consumers_library() -> None:
+    script = """
+import sys, walpost.django, walpost.psycopg, walpost.sqlalchemy
+sys.exit(" ".join({"confluent_kafka", "prometheus_client", "pydantic"} & sys.modules.keys()) or None)"""
+    subprocess.run([sys.executable, "-c", script], check=True)
 
 
 def test_django_needs_the_transaction_on_the_outboxs_database(db: psycopg.Connection) -> None:

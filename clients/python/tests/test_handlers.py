@@ -4,7 +4,7 @@ import asyncio
 import logging
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import suppress
 from contextvars import Context, copy_context
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -15,31 +15,14 @@ import pytest
 import sqlalchemy
 from asgiref.sync import async_to_sync, sync_to_async
 from django.db import close_old_connections, connections, transaction
-from frameworks import URL, Framework, column, url_for
-from sqlalchemy.ext.asyncio import create_async_engine
+from frameworks import URL, AsyncSQLAlchemy, Framework, column, create_async, url_for
+from inboxes import BILLING, FAILED, LOSE_CONNECTION, create_record, open_inbox, receive
 from sqlalchemy.orm import Session
 
 import walpost
-from walpost import BaseConsumer, Event
-from walpost._functions import Record
-from walpost._inbox import Inbox
+from walpost import Event
 
-BILLING: Any = {"group": "billing", "topics": ["orders"], "kafka": {"bootstrap.servers": "127.0.0.1:1"}}
-FAILED = "select aggregate_id from parked_events where reason = 'failed' and resolved_at is null order by 1"
-LOSE_CONNECTION = "select pg_terminate_backend(pg_backend_pid()), pg_sleep(10)"
-
-
-def open_inbox(consumer: BaseConsumer[...]) -> closing[Inbox]:
-    inbox = Inbox(consumer._connect, consumer._settings, consumer._handlers)
-    with inbox.sql.database.transaction():
-        inbox.sql.open_partition("orders", 0, -1, "", 0)
-    return closing(inbox)
-
-
-def receive(inbox: Inbox, key: str, **headers: object) -> None:
-    fields = {"id": walpost.uuid7(), "event_type": "Placed", **headers}
-    encoded = [(name, str(value).encode()) for name, value in fields.items()]
-    inbox.receive(0, Record("orders", 0, 0, key.encode(), b"{}", encoded, -1))
+pytestmark = pytest.mark.usefixtures("clock")
 
 
 def test_handlers_are_chosen_by_type_and_schema_version(framework: Framework) -> None:
@@ -53,7 +36,7 @@ def test_handlers_are_chosen_by_type_and_schema_version(framework: Framework) ->
     paid = Event.of("order", 1, "Paid", b"\xff", version=2, schema_version=3)
 
     outcomes = [tester.deliver(billing, event) for event in (paid, placed, placed, Event.of("order", 2, "Other", {}))]
-    assert outcomes == ["gap", "apply", "duplicate", "apply"]
+    assert outcomes == ["gap", "apply", "duplicate", "ignored"]
     assert [replace(event, topic="", headers=event.headers[:1]) for event in old] == [placed]
     assert [event.value for event in new] == [b"\xff"]
     for unreadable in Event.of("order", 3, "Paid", {}), Event.of("order", 3, "", {}):
@@ -85,7 +68,7 @@ def test_lazy_and_missing_handlers_are_refused(framework: Framework) -> None:
         yield
 
     billing = framework.consumer(**BILLING)
-    for handler in coroutine, generator:
+    for handler in () if isinstance(framework, AsyncSQLAlchemy) else (coroutine, generator):
         with pytest.raises(TypeError):
             billing.on("Placed")(handler)
     with pytest.raises(TypeError):
@@ -101,24 +84,53 @@ def test_lazy_and_missing_handlers_are_refused(framework: Framework) -> None:
         walpost.run(billing, billing)
 
 
-@pytest.mark.parametrize("mistake", [{"topics": "orders"}, {"group": ""}, {"sweep_keep": 30}, {"topic": "orders"}])
+@pytest.mark.parametrize(
+    "mistake",
+    [
+        {"topics": "orders"},
+        {"group": ""},
+        {"sweep_keep": 30},
+        {"topic": "orders"},
+        {"batch": 0},
+        {"concurrency": "2"},
+        {"schema": "a'b"},
+    ],
+)
 def test_bad_settings_are_refused(mistake: dict[str, Any]) -> None:
     with pytest.raises((TypeError, ValueError)):
         walpost.psycopg.Consumer(URL, **BILLING | mistake)
 
 
-def test_an_asynchronous_engine_is_refused() -> None:
-    billing = walpost.sqlalchemy.Consumer(create_async_engine(url_for("psycopg")), **BILLING)
+def test_a_handler_must_match_its_session() -> None:
+    billing = walpost.sqlalchemy.Consumer(create_async("psycopg"), **BILLING)
     billing.on("Placed")(print)
-    with pytest.raises(ValueError, match="synchronous"):
+    with pytest.raises(TypeError, match="async def"):
+        billing.run()
+    billing = walpost.sqlalchemy.Consumer(lambda: Session(sqlalchemy.create_engine(url_for("psycopg"))), **BILLING)
+    billing.on("Placed")(asyncio.sleep)
+    with pytest.raises(TypeError, match="synchronous"):
         billing.run()
 
 
-def test_a_failure_is_parked_and_an_outage_is_not(framework: Framework, db: psycopg.Connection) -> None:
+def test_a_handler_for_the_aggregate_type_wins(framework: Framework, caplog: pytest.LogCaptureFixture) -> None:
+    billing = framework.consumer(**BILLING)
+    seen = []
+    billing.on("Created")(lambda event, *_: seen.append("any"))
+    billing.on("Created", "Paid", aggregate_type="order")(lambda event, *_: seen.append("order"))
+    events = [("order", "Created"), ("user", "Created"), ("user", "Paid"), ("user", "Paid")]
+    outcomes = [framework.tester().deliver(billing, Event.of(kind, 1, name, {})) for kind, name in events]
+    assert (seen, outcomes) == (["order", "any"], ["apply", "apply", "ignored", "ignored"])
+    assert ["'Paid'" in message for message in caplog.messages] == [True]
+
+
+def test_a_failure_is_tried_three_times_and_then_parked(framework: Framework, db: psycopg.Connection) -> None:
+    db.execute("create table deferred (id int unique deferrable initially deferred)")
     billing = framework.consumer(**BILLING, outage_exceptions=[ConnectionError])
+    calls = []
 
     @billing.on("Placed")
     def fail(event: Event, *handle: Any) -> None:
+        calls.append(event.aggregate_id)
         framework.execute(f"insert into effect values ('{event.aggregate_id}')", *handle)
         match event.aggregate_id:
             case "bug":
@@ -126,54 +138,159 @@ def test_a_failure_is_parked_and_an_outage_is_not(framework: Framework, db: psyc
             case "caught":
                 with suppress(Exception):
                     framework.execute("select 1 / 0", *handle)
-            case "deadlock":
+            case "conflict" if calls.count("conflict") < 2:
                 framework.execute("do 'begin raise deadlock_detected; end'", *handle)
+            case "deferred":
+                framework.execute("insert into deferred values (1), (1)", *handle)
             case "lost":
                 with suppress(Exception):
                     framework.execute(LOSE_CONNECTION, *handle)
             case "service":
                 raise RuntimeError from ConnectionRefusedError()
+            case "timeout":
+                framework.execute("do 'begin raise query_canceled; end'", *handle)
 
-    for outage in "deadlock", "lost", "service":
-        with open_inbox(billing) as inbox, pytest.raises(Exception):  # noqa: B017
-            receive(inbox, outage)
+    failing = ["bug", "caught", "deferred", "lost", "timeout"]
     with open_inbox(billing) as inbox:
-        for key in "bug", "caught", "good":
+        with pytest.raises(RuntimeError):
+            receive(inbox, "service")
+        for key in *failing, "conflict", "good":
             receive(inbox, key)
-    assert column(db, FAILED) == ["bug", "caught"]
-    assert column(db, "select id from effect") == ["good"]
+    assert column(db, FAILED) == failing
+    assert column(db, "select id from effect order by 1") == ["conflict", "good"]
+    assert {key: calls.count(key) for key in calls} == dict.fromkeys(failing, 3) | {
+        "service": 1,
+        "conflict": 2,
+        "good": 1,
+    }
+    for key in "caught", "deferred":
+        with pytest.raises(Exception, match="caught|aborted|deferred_id_key"), framework.transaction():
+            framework.tester().deliver(billing, Event.of("other", key, "Placed", {}))
+            pytest.fail("the test's transaction has hidden the failure")
 
 
-@pytest.mark.parametrize("statement", ["commit", "rollback"])
-def test_a_handler_cannot_end_the_transaction_of_other_events(
-    framework: Framework, db: psycopg.Connection, statement: str
-) -> None:
+def test_a_slow_failure_is_tried_twice(db: psycopg.Connection, clock: list[float]) -> None:
+    billing = walpost.psycopg.Consumer(URL, **BILLING)
+
+    @billing.on("Placed")
+    def fail(*_: object) -> None:
+        clock[0] += 1.1
+        raise ValueError
+
+    with open_inbox(billing) as inbox:
+        receive(inbox, "1")
+    assert (column(db, FAILED), clock) == (["1"], [2.2])
+
+
+def test_a_restored_database_parks_nothing(db: psycopg.Connection) -> None:
+    billing = walpost.psycopg.Consumer(URL, **BILLING)
+    calls = []
+
+    @billing.on("Placed")
+    def fail(event: Event, own: psycopg.Connection) -> None:
+        calls.append(event)
+        if len(calls) == 3:
+            own.pgconn.exec_(b"rollback")
+            db.execute("update consumer_starts set next_offset = 0")
+        raise ValueError
+
+    with open_inbox(billing) as inbox, pytest.raises(psycopg.DatabaseError) as refused:
+        db.execute("update consumer_starts set next_offset = 5")
+        inbox.receive(5, create_record("1", 5))
+    assert (refused.value.sqlstate, column(db, FAILED)) == ("WP001", [])
+
+
+def test_a_failed_event_stays_parked_without_its_handler(db: psycopg.Connection) -> None:
+    faulty, earlier = (walpost.psycopg.Consumer(URL, **BILLING) for _ in range(2))
+    faulty.on("Placed")(lambda *_: 1 / 0)
+    with open_inbox(faulty) as inbox:
+        receive(inbox, "1")
+    assert earlier.retry_events() == 1
+    with open_inbox(earlier) as inbox:
+        assert inbox.retry(None)
+    assert column(db, FAILED) == ["1"]
+
+
+@pytest.mark.parametrize("statement", ["commit", "ROLLBACK;", "rollback and chain", "/* hidden */ rollback"])
+def test_a_handler_cannot_end_its_transaction(framework: Framework, db: psycopg.Connection, statement: str) -> None:
     billing = framework.consumer(**BILLING)
 
     @billing.on("Placed")
     def end(event: Event, *handle: Any) -> None:
-        assert event.version != 3
         framework.execute(f"insert into effect values ('{event.version}')", *handle)
         if event.version == 2:
-            framework.execute(statement, *handle)
+            for sql in statement, "insert into effect values ('later')":
+                with suppress(RuntimeError):
+                    framework.execute(sql, *handle)
 
     with open_inbox(billing) as inbox:
-        for version in 3, 2, 1:  # the last one releases the others into its transaction
+        for version in 3, 2, 1:  # the last one releases the others
             receive(inbox, "1", aggregate_version=version)
     assert column(db, "select id from effect") == ["1"]
     assert column(db, "select count(*) from processed_events") == [1]
     assert column(db, "select aggregate_version from parked_events where reason = 'failed'") == [2]
 
 
+def test_each_released_event_has_its_own_transaction(framework: Framework, db: psycopg.Connection) -> None:
+    billing = framework.consumer(**BILLING)
+
+    @billing.on("Placed")
+    def note(event: Event, *handle: Any) -> None:
+        assert event.headers[-1] == ('a "{name}" \\', "é".encode())
+        for sql in "savepoint s", "rollback to savepoint s", "insert into effect values (pg_current_xact_id())":
+            framework.execute(sql, *handle)
+
+    with open_inbox(billing) as inbox:
+        for version in 3, 2, 1:
+            receive(inbox, "1", aggregate_version=version, **{'a "{name}" \\': "é"})
+    assert column(db, "select count(*) from effect") == [3]
+
+
+def test_an_awaited_task_that_was_cancelled_fails_only_its_event(db: psycopg.Connection) -> None:
+    billing = walpost.sqlalchemy.Consumer(create_async("asyncpg"), **BILLING)
+
+    @billing.on("Placed")
+    async def wait(*_: object) -> None:
+        task = asyncio.create_task(asyncio.sleep(60))
+        task.cancel()
+        await task
+
+    def consume() -> None:
+        with open_inbox(billing) as inbox:
+            receive(inbox, "1")
+
+    asyncio.run(sqlalchemy.util.greenlet_spawn(consume))
+    assert column(db, FAILED) == ["1"]
+
+
+@pytest.mark.parametrize("method", ["rollback", "close", "connection().commit", "connection().rollback"])
+def test_a_session_cannot_end_its_transaction(db: psycopg.Connection, method: str) -> None:
+    billing = walpost.sqlalchemy.Consumer(sqlalchemy.create_engine(url_for("psycopg")), **BILLING)
+
+    @billing.on("Placed")
+    def end(event: Event, session: Session) -> None:
+        for step in "insert", method, "insert":
+            with suppress(Exception):
+                if step == "insert":
+                    session.execute(sqlalchemy.text("insert into effect values (random())"))
+                elif event.aggregate_id == "ends":
+                    eval(f"session.{step}()")
+
+    with open_inbox(billing) as inbox:
+        receive(inbox, "ends")
+        receive(inbox, "good")
+    assert (column(db, FAILED), column(db, "select count(*) from effect")) == (["ends"], [2])
+
+
 def test_a_retry_that_loses_its_connection_backs_off(framework: Framework, db: psycopg.Connection) -> None:
     billing = framework.consumer(**BILLING)
-    statements = ["select 1 / 0", LOSE_CONNECTION]
+    statements = ["select 1 / 0"] * 3 + [LOSE_CONNECTION] * 3
     billing.on("Placed")(lambda event, *handle: framework.execute(statements.pop(0), *handle))
     with open_inbox(billing) as inbox:
         receive(inbox, "1")
         db.execute("update parked_events set next_attempt_at = now()")
-        assert inbox.retry()
-        assert not inbox.retry()
+        assert inbox.retry(None)
+        assert not inbox.retry(None)
     assert column(db, "select attempts from parked_events") == [2]
 
 
@@ -190,7 +307,8 @@ def test_odd_ids_and_times_reach_the_handler(framework: Framework) -> None:
 def test_the_default_isolation_level_does_not_matter(framework: Framework, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PGOPTIONS", "-c default_transaction_isolation=serializable")
     with open_inbox(framework.consumer(**BILLING)) as inbox:
-        assert not inbox.retry()
+        assert not inbox.retry(None)
+        assert not inbox.retry(None)
 
 
 def test_a_sessions_commit_only_flushes(db: psycopg.Connection) -> None:
@@ -210,14 +328,20 @@ def test_a_sessions_commit_only_flushes(db: psycopg.Connection) -> None:
 
 
 @pytest.mark.parametrize("alias", ["default", "manual"])
-def test_a_failed_on_commit_callback_parks_nothing(
+def test_a_failed_on_commit_callback_parks_nothing_and_drops_no_other(
     db: psycopg.Connection, alias: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     billing = walpost.django.Consumer(using=alias, **BILLING)
-    billing.on("Placed")(lambda event: transaction.on_commit(lambda: 1 / 0, alias))
+    called = []
+
+    @billing.on("Placed")
+    def queue(event: Event) -> None:
+        transaction.on_commit(lambda: 1 / 0, alias)
+        transaction.on_commit(lambda: called.extend(column(db, "select consumer from processed_events")), alias)
+
     with open_inbox(billing) as inbox:
         receive(inbox, "1")
-    assert column(db, "select consumer from processed_events") == ["billing"]
+    assert called == ["billing"]
     assert [(record.levelno, record.funcName) for record in caplog.records] == [(logging.ERROR, "transaction")]
 
 
@@ -225,8 +349,7 @@ def test_django_reconnects_to_a_handlers_other_database(db: psycopg.Connection) 
     billing = walpost.django.Consumer(**BILLING)
     billing.on("Placed")(lambda event: connections["other"].cursor().execute(event.aggregate_id))
     with open_inbox(billing) as inbox:
-        with pytest.raises(Exception, match="terminating"):
-            receive(inbox, LOSE_CONNECTION)
+        receive(inbox, LOSE_CONNECTION)
         receive(inbox, "select 1")
     assert column(db, "select consumer from processed_events") == ["billing"]
 

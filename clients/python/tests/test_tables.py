@@ -1,16 +1,19 @@
 import io
 import re
+from datetime import timedelta
 from pathlib import Path
 
 import psycopg
 import pytest
 import sqlalchemy
+from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
 from django.core.management import call_command
 from django.db import connections
 from django.test import override_settings
 from frameworks import Framework, column, url_for
+from inboxes import BILLING, open_inbox, receive
 
 import walpost.alembic
 from walpost._tables import CONSUMER_VERSION
@@ -21,7 +24,9 @@ BOTH = ["public.outbox_events", "public.processed_events"]
 
 
 def test_the_scripts_version_is_required_and_has_a_django_migration() -> None:
-    assert max(map(int, re.findall(r"function walpost_version_(\d+)", walpost.consumer_sql()))) == CONSUMER_VERSION
+    assert (
+        max(map(int, re.findall(r"function {schema}walpost_version_(\d+)", walpost.consumer_sql()))) == CONSUMER_VERSION
+    )
     assert list(Path(walpost.__file__).parent.glob(f"django/consumer/migrations/*_version_{CONSUMER_VERSION}.py"))
 
 
@@ -78,7 +83,7 @@ def test_alembic_runs_the_scripts_unchanged(empty: psycopg.Connection, driver: s
         with sqlalchemy.create_engine(url_for(driver)).begin() as connection:
             upgrade(MigrationContext.configure(connection))
     assert column(empty, TABLES) == BOTH
-    scripts = walpost.outbox_sql() + walpost.consumer_sql()
+    scripts = walpost.outbox_sql() + walpost.consumer_sql().replace("{schema}", "")
     for body in column(
         empty, "select prosrc from pg_proc where pronamespace::regnamespace::text in ('public', 'walpost')"
     ):
@@ -88,6 +93,42 @@ def test_alembic_runs_the_scripts_unchanged(empty: psycopg.Connection, driver: s
 def test_autogenerate_ignores_every_table(db: psycopg.Connection) -> None:
     tables = column(db, "select tablename from pg_tables where schemaname = 'public'")
     assert [name for name in tables if walpost.alembic.include_object(None, name, "table", True, None)] == ["effect"]
+
+
+@pytest.mark.parametrize("include_schemas", [False, True])
+def test_autogenerate_tells_walposts_tables_from_the_services(empty: psycopg.Connection, include_schemas: bool) -> None:
+    metadata = sqlalchemy.MetaData()
+    sqlalchemy.Table("outbox_events", metadata, sqlalchemy.Column("event_id", sqlalchemy.Uuid, primary_key=True))
+    empty.execute("create table processed_events (id int)")
+    empty.execute(walpost.outbox_sql().replace("outbox_events", "second_outbox"))
+    with sqlalchemy.create_engine(url_for("psycopg2")).begin() as connection:
+        context = MigrationContext.configure(connection, opts={"include_schemas": include_schemas})
+        with Operations.context(context):
+            walpost.alembic.create_outbox()
+            walpost.alembic.create_consumer_tables(schema="In box")
+        changes = compare_metadata(context, metadata)
+    assert [(change, table.fullname) for change, table in changes] == [("remove_table", "processed_events")]
+
+
+def test_a_schema_outside_the_search_path(framework: Framework, db: psycopg.Connection) -> None:
+    db.execute("drop schema public cascade; create schema public; create table processed_events (id int)")
+    framework.tester().create_tables("In box")
+    lost = framework.consumer(**BILLING)
+    with pytest.raises(walpost.ConsumerStoppedError, match="In box"):
+        framework.tester().deliver(lost, walpost.Event.of("order", 1, "Placed", {}))
+
+    billing = framework.consumer(**BILLING, schema="In box", sweep_keep=timedelta(days=1))
+    billing.on("Placed")(lambda event, *_: 1 / int(event.aggregate_id))
+    with open_inbox(billing) as inbox:
+        for key in "0", "1":
+            receive(inbox, key)
+        with inbox.sql.database.transaction():
+            assert [row[:2] for row in inbox.sql.count_unapplied()] == [("failed", 1)]
+        inbox.sql.sweep()
+    [failed] = billing.parked_events()
+    assert billing.retry_events() == 1
+    billing.skip_event(failed.id, "a test")
+    assert column(db, 'select count(*) from "In box".processed_events, "In box".consumer_floors') == [2]
 
 
 def test_the_tester_creates_the_tables(framework: Framework, db: psycopg.Connection) -> None:

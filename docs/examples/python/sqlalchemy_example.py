@@ -55,6 +55,7 @@ view = Consumer(
     group=os.environ["CONSUMER"],
     topics=[os.environ["TOPIC"]],
     kafka={"bootstrap.servers": os.environ["KAFKA_BROKERS"]},
+    batch=int(os.environ.get("BATCH", 1)),
     sweep_keep=timedelta(days=30),
     sweep_interval=timedelta(seconds=int(os.environ.get("SWEEP_SECONDS", 3600))),
 )
@@ -74,6 +75,7 @@ if __name__ == "__main__":
         case ["write", count, start]:
             write(int(count), int(start))
         case ["consume"]:
-            view.run()
+            port = os.environ.get("METRICS_PORT")
+            view.run(listen=f"127.0.0.1:{port}" if port else None)
         case _:
             sys.exit("usage: sqlalchemy_example.py write N START | consume")

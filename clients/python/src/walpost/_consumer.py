@@ -1,23 +1,33 @@
-"""The part of Consumer that all frameworks share."""
+"""The part of Consumer that all frameworks share, and the ways to run consumers."""
 
+import asyncio
+import operator
 import signal
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager, contextmanager, nullcontext
-from typing import Generic, ParamSpec, Unpack
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from functools import partial
+from typing import Any, Generic, ParamSpec, Unpack
+from uuid import UUID
 
 from walpost._database import Database
+from walpost._endpoints import serve_endpoints
+from walpost._errors import describe, logger
 from walpost._functions import Functions
-from walpost._handlers import Handlers
-from walpost._inbox import Inbox, describe, logger
-from walpost._reader import Reader
-from walpost._settings import ConsumerOptions as ConsumerOptions
-from walpost._settings import Settings
+from walpost._handlers import Handlers, Route, require_kind
+from walpost._inbox import Inbox
+from walpost._monitor import Monitor
+from walpost._payloads import create_decoder
+from walpost._reader import Offload, Reader
+from walpost._repairs import ParkedEvent, Repairs
+from walpost._settings import ConsumerOptions, Settings
 
 # The parameters of a framework's handlers.
 P = ParamSpec("P")
+# A job runs in a thread or a task of its own until the consumer stops.
+Job = Callable[[Offload], None]
 
 # The first sweep comes after at most this many seconds, so that a service that restarts often sweeps too.
 _FIRST_SWEEP = 5
@@ -26,58 +36,153 @@ _FIRST_SWEEP = 5
 class BaseConsumer(ABC, Generic[P]):
     """Applies each event of its topics once. The group is also its name in the consumer's tables."""
 
+    # Whether the kind of session, and so of handlers, is known only when the consumer starts.
+    _may_be_async = False
+
     def __init__(self, **options: Unpack[ConsumerOptions]) -> None:
         self._settings = Settings(**options)
-        self._handlers = Handlers()
+        self._handlers = Handlers(self.group)
+        self._monitor: Monitor | None = None
 
     @property
     def group(self) -> str:
         return self._settings.group
 
+    @property
+    def healthy(self) -> bool:
+        """Whether the consumer runs, and no handler, database or broker has blocked it for a minute."""
+        return self._monitor is not None and self._monitor.is_healthy()
+
     def on(
-        self, *event_types: str, schema_versions: Collection[int] = (1,)
-    ) -> Callable[[Callable[P, object]], Callable[P, object]]:
+        self,
+        *event_types: str,
+        schema_versions: Collection[int] = (1,),
+        aggregate_type: str | None = None,
+        payload: object = None,
+    ) -> Callable[[Callable[P, Any]], Callable[P, Any]]:
         """Register the decorated function as the handler of these event types.
 
-        It runs in the transaction that records the event as applied. If it raises an exception, the event is parked.
+        It runs in the transaction that records the event as applied. If it keeps failing, the event is parked.
+        With a class as payload, pydantic validates the event's payload as that class.
         """
         if not event_types or not schema_versions or not all(isinstance(each, str) for each in event_types):
             raise TypeError('a handler needs an event type and a schema version, as in @consumer.on("OrderPlaced")')
+        decode = None if payload is None else create_decoder(payload)
 
-        def register(handler: Callable[P, object]) -> Callable[P, object]:
+        def register(handler: Callable[P, Any]) -> Callable[P, Any]:
+            if not self._may_be_async:
+                require_kind(handler, asynchronous=False)
             for event_type in event_types:
-                self._handlers.add(handler, event_type, schema_versions)
+                self._handlers.add(Route(handler, decode), event_type, aggregate_type, schema_versions)
             return handler
 
         return register
 
-    def run(self, stop: threading.Event | None = None) -> None:
-        """Consume in the calling thread, as walpost.run does."""
-        run(self, stop=stop)
+    def run(self, stop: threading.Event | None = None, *, listen: str | None = None) -> None:
+        """Consume until SIGTERM or SIGINT, as walpost.run does."""
+        run(self, stop=stop, listen=listen)
+
+    async def serve(self) -> None:
+        """Consume without blocking the event loop, until the task is cancelled. Running handlers finish first."""
+        stop = threading.Event()
+        work = asyncio.ensure_future(self._serve_or_log(stop))
+        try:
+            await asyncio.shield(work)
+        finally:
+            stop.set()
+            while not work.done():
+                with suppress(asyncio.CancelledError):  # a task group cancels again and again
+                    await asyncio.wait([work])
+
+    def parked_events(
+        self, *, reason: str | None = None, event_type: str | None = None, limit: int = 100
+    ) -> list[ParkedEvent]:
+        """Return the unresolved parked events: first the failed ones, and then those that wait for others."""
+        with self._repairing() as repairs:
+            return repairs.list_events(reason, event_type, limit)
+
+    def retry_events(self, event_id: UUID | str | None = None, *, event_type: str | None = None) -> int:
+        """Make one failed event due, or those of a type, or all. Return their number."""
+        with self._repairing() as repairs:
+            return repairs.retry_events(event_id, event_type)
+
+    def skip_event(self, event_id: UUID | str, why: str) -> None:
+        """Give up an aggregate's next parked event for good, so that the events after it can run."""
+        with self._repairing() as repairs:
+            repairs.skip_event(event_id, why)
 
     @abstractmethod
     def _connect(self) -> AbstractContextManager[Database]:
-        """Open a connection for the calling thread."""
+        """Open a connection for the calling job."""
+
+    def _borrow(self) -> AbstractContextManager[Database]:
+        """Return a connection for a call from the application, whose own connection must stay open."""
+        return self._connect()
+
+    def _is_async(self) -> bool:
+        return False
 
     def _check(self) -> None:
         if not self._handlers:
             raise ValueError(f"consumer {self.group} has no handler, so it would ignore every event")
         if not self._settings.kafka.get("bootstrap.servers"):
             raise ValueError(f'consumer {self.group} has no "bootstrap.servers" in its Kafka settings')
+        self._handlers.require_kind(self._is_async())
 
-    def _consume(self, stop: threading.Event) -> None:
+    @contextmanager
+    def _repairing(self) -> Iterator[Repairs]:
+        with self._borrow() as database:
+            yield Repairs(database, self.group, self._settings.schema)
+
+    def _start(self, stop: threading.Event) -> list[Job]:
+        """Start the monitor, and return a job for each reader."""
+        settings = self._settings
+        started = threading.Event()
+        readers = [
+            Reader(number, Inbox(self._connect, settings, self._handlers, stop), settings, stop, started)
+            for number in range(settings.concurrency)
+        ]
+        monitor = self._monitor = Monitor(self.group, readers, stop)
+        threading.Thread(target=monitor.run, name=f"{self.group}-monitor", daemon=True).start()
+        logger.info("Consumer %s is reading %s", self.group, ", ".join(settings.topics))
+
+        def read(reader: Reader, offload: Offload) -> None:
+            try:
+                reader.run(offload)
+            except Exception:
+                monitor.note_fault()
+                raise
+            finally:
+                _set_once(stop)
+
+        return [partial(read, reader) for reader in readers]
+
+    def _start_threads(self, stop: threading.Event) -> list[Callable[[], None]]:
+        """Start the sweep too, and return what each reader's thread must call."""
+        sweep = partial(self._sweep, stop, operator.call)
+        threading.Thread(target=sweep, name=f"{self.group}-sweep", daemon=True).start()
+        return [partial(job, operator.call) for job in self._start(stop)]
+
+    async def _serve(self, stop: threading.Event) -> None:
+        """Run the readers until stop is set."""
+        threads = ThreadPoolExecutor(self._settings.concurrency, self.group)
         try:
-            if self._settings.sweep_keep is not None and self._settings.sweep_interval:
-                threading.Thread(target=self._sweep, args=[stop], name=f"{self.group}-sweep", daemon=True).start()
-            logger.info("Consumer %s is reading %s", self.group, ", ".join(self._settings.topics))
-            Reader(Inbox(self._connect, self._settings, self._handlers), self._settings, stop).run()
+            await finish_all(asyncio.wrap_future(threads.submit(job)) for job in self._start_threads(stop))
         finally:
-            _set_once(stop)
+            threads.shutdown(wait=False)
 
-    def _sweep(self, stop: threading.Event) -> None:
+    async def _serve_or_log(self, stop: threading.Event) -> None:
+        try:
+            check([self])
+            await self._serve(stop)
+        except Exception:  # a lifespan does not look at its task before the shutdown
+            logger.exception("Consumer %s has stopped", self.group)
+            raise
+
+    def _sweep(self, stop: threading.Event, offload: Offload) -> None:
         interval = self._settings.sweep_interval.total_seconds()
         delay = min(interval, _FIRST_SWEEP)
-        while not stop.wait(delay):
+        while self._settings.sweep_keep is not None and interval and not offload(stop.wait, delay):
             delay = interval
             try:
                 with self._connect() as database:
@@ -86,23 +191,30 @@ class BaseConsumer(ABC, Generic[P]):
                 logger.warning("Consumer %s could not sweep, and will try again: %s", self.group, describe(error))
 
 
-def run(*consumers: BaseConsumer[...], stop: threading.Event | None = None) -> None:
+def run(*consumers: BaseConsumer[...], stop: threading.Event | None = None, listen: str | None = None) -> None:
     """Run the consumers until stop is set, or without stop until SIGTERM or SIGINT. Running handlers finish first.
 
-    Several consumers get a thread each. A fault sets stop, ends all of them, and raises ConsumerStoppedError.
+    A fault sets stop, ends all of them, and raises ConsumerStoppedError.
+    With listen, such as "127.0.0.1:9100", a server responds at /healthz and /metrics.
     """
     check(consumers)
-    with _stop_at_signals() if stop is None else nullcontext(stop) as stopping:
-        if len(consumers) == 1:
-            consumers[0]._consume(stopping)
+    with (
+        serve_endpoints(listen, lambda: all(each.healthy for each in consumers)) if listen else nullcontext(),
+        _stop_at_signals() if stop is None else nullcontext(stop) as stopping,
+    ):
+        jobs = [job for each in consumers if not each._is_async() for job in each._start_threads(stopping)]
+        if asynchronous := [each for each in consumers if each._is_async()]:  # they may share an engine, and so a loop
+            jobs.append(lambda: asyncio.run(finish_all(each._serve(stopping) for each in asynchronous)))
+        if len(jobs) == 1:
+            jobs[0]()
             return
-        with ThreadPoolExecutor(len(consumers), "walpost") as threads:
-            for result in [threads.submit(consumer._consume, stopping) for consumer in consumers]:
+        with ThreadPoolExecutor(len(jobs), "walpost") as threads:
+            for result in [threads.submit(job) for job in jobs]:
                 result.result()
 
 
 def check(consumers: Collection[BaseConsumer[...]]) -> None:
-    """Raise ValueError unless the consumers can run together."""
+    """Raise ValueError or TypeError unless the consumers can run together."""
     if not consumers:
         raise ValueError("there is no consumer to run")
     groups = [consumer.group for consumer in consumers]
@@ -110,6 +222,13 @@ def check(consumers: Collection[BaseConsumer[...]]) -> None:
         if groups.count(consumer.group) > 1:
             raise ValueError(f"two consumers have the group {consumer.group}, so each would miss events: share one")
         consumer._check()
+
+
+async def finish_all(jobs: Iterable[Awaitable[None]]) -> None:
+    """Wait for all jobs, and only then raise the first one's error."""
+    for result in await asyncio.gather(*jobs, return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result
 
 
 @contextmanager

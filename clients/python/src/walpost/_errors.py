@@ -1,6 +1,10 @@
 """The package's exceptions, and how it reads those of a database driver."""
 
+import logging
+import traceback
 from collections.abc import Iterator
+
+logger = logging.getLogger("walpost")
 
 
 class NoTransactionError(RuntimeError):
@@ -22,7 +26,7 @@ def causes(error: BaseException) -> Iterator[BaseException]:
 
 
 def driver_error(error: BaseException) -> BaseException | None:
-    """Return the outermost error of psycopg or psycopg2 among the causes."""
+    """Return the outermost error of a database driver among the causes."""
     return next((cause for cause in causes(error) if hasattr(cause, "sqlstate") or hasattr(cause, "pgcode")), None)
 
 
@@ -30,3 +34,14 @@ def sqlstate(error: BaseException) -> str:
     """Return the SQLSTATE behind the error, or an empty string if the server has sent none."""
     cause = driver_error(error)
     return getattr(cause, "sqlstate", None) or getattr(cause, "pgcode", None) or ""
+
+
+def server_message(error: BaseException) -> str:
+    """Return the message and the hint of a SQL function's error, without its PL/pgSQL stack."""
+    return str(driver_error(error)).partition("\nCONTEXT:")[0]
+
+
+def describe(error: BaseException) -> str:
+    """Return the error's type and message. For a database's error, that omits the framework's copy of the statement."""
+    wraps_driver = error.__cause__ is not None and error.__cause__ is driver_error(error)
+    return "".join(traceback.format_exception_only(error.__cause__ if wraps_driver else error)).strip()

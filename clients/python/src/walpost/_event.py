@@ -3,14 +3,21 @@
 import hashlib
 import json
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
-from typing import Any, TypedDict, Unpack
+from typing import TYPE_CHECKING, Any, Generic, TypedDict, TypeVar, Unpack, cast
 from uuid import UUID
 
-Encoder = Callable[[Any], str | bytes]
+from walpost._payloads import Encoder, encode_json, to_plain
+
+if TYPE_CHECKING:  # typing has defaults only from Python 3.13
+    import typing_extensions
+
+    Payload = typing_extensions.TypeVar("Payload", default=Any)
+else:
+    Payload = TypeVar("Payload")
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 # Stands for a missing time in a derived id, as in Go.
@@ -50,7 +57,7 @@ class EventOptions(TypedDict, total=False):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Event:
+class Event(Generic[Payload]):
     """An event as a handler receives it. Its type is empty if the record names none."""
 
     id: UUID
@@ -62,13 +69,15 @@ class Event:
     schema_version: int = 1
     occurred_at: datetime | None = None
     tenant_id: str | None = None
+    traceparent: str | None = field(default=None, repr=False)
+    tracestate: str | None = field(default=None, repr=False)
     topic: str = ""
     headers: Sequence[tuple[str, bytes | None]] = field(default=(), repr=False)
 
     @cached_property
-    def payload(self) -> Any:
-        """The record's value, decoded as JSON."""
-        return None if self.value is None else json.loads(self.value)
+    def payload(self) -> Payload:
+        """The record's value, decoded as JSON, or as the class that its handler has chosen with payload=."""
+        return cast(Payload, None if self.value is None else json.loads(self.value))
 
     def derive_id(self, prefix: str) -> UUID:
         """Return the id for an event that a handler writes, which stays the same if the handler runs again.
@@ -82,7 +91,7 @@ class Event:
         aggregate_type: str, aggregate_id: object, event_type: str, payload: object, **options: Unpack[EventOptions]
     ) -> "Event":
         """Return a new event for a test to deliver. The arguments are those of emit."""
-        return create_event(json.dumps, aggregate_type, aggregate_id, event_type, payload, options)
+        return create_event(encode_json, aggregate_type, aggregate_id, event_type, payload, options)
 
 
 def create_event(
@@ -103,7 +112,7 @@ def create_event(
     headers = options.get("headers") or {}
     if not all(isinstance(text, str) for header in headers.items() for text in header):
         raise TypeError("the names and values of headers must be str")
-    value = payload if isinstance(payload, bytes) else encode(payload)
+    value = payload if isinstance(payload, bytes) else encode(to_plain(payload))
     return Event(
         id=options.get("id") or uuid7(),
         aggregate_type=aggregate_type,

@@ -1,43 +1,84 @@
-"""One consumer's handlers, by event type and schema version."""
+"""One consumer's handlers, by event type, aggregate type and schema version."""
 
 import inspect
 from collections.abc import Collection
+from typing import NamedTuple
 
 from walpost._database import Database, Handler
+from walpost._errors import logger
 from walpost._event import Event
+from walpost._payloads import Decoder
+from walpost._tracing import handler_span
 
-# Calling such a function does not run its body, so its work would be outside the transaction.
-_LAZY_FUNCTIONS = (inspect.iscoroutinefunction, inspect.isasyncgenfunction, inspect.isgeneratorfunction)
+# Such a result stands for work that has not run, and would be outside the transaction.
 _LAZY_RESULTS = (inspect.isawaitable, inspect.isasyncgen, inspect.isgenerator)
+# The number of ignored types is limited, because a producer may put anything into that header.
+_MAX_IGNORED_TYPES = 1000
+
+
+class Route(NamedTuple):
+    """A handler, and the decoder for its payload class."""
+
+    handler: Handler
+    decode: Decoder | None
+
+
+def require_kind(handler: Handler, asynchronous: bool) -> None:
+    """Refuse a handler that cannot use its consumer's kind of session."""
+    forms = (handler, type(handler).__call__, inspect.unwrap(handler))
+    if asynchronous and not any(map(inspect.iscoroutinefunction, forms)):
+        raise TypeError(f"the handler {handler!r} gets an AsyncSession, so define it with async def")
+    if not asynchronous and inspect.iscoroutinefunction(handler):
+        raise TypeError(f"the handler {handler!r} must be synchronous, unless its consumer has an AsyncEngine")
 
 
 class Handlers:
-    def __init__(self) -> None:
-        self._by_type: dict[str, dict[int, Handler]] = {}
+    def __init__(self, group: str) -> None:
+        self._group = group
+        self._routes: dict[tuple[str, str | None], dict[int, Route]] = {}
+        self._ignored: set[str] = set()
 
     def __bool__(self) -> bool:
-        return bool(self._by_type)
+        return bool(self._routes)
 
-    def add(self, handler: Handler, event_type: str, schema_versions: Collection[int]) -> None:
-        if any(is_lazy(handler) for is_lazy in _LAZY_FUNCTIONS):
-            raise TypeError(f"the handler {handler!r} must be synchronous, and not a generator")
-        versions = self._by_type.setdefault(event_type, {})
+    def add(self, route: Route, event_type: str, aggregate_type: str | None, schema_versions: Collection[int]) -> None:
+        if inspect.isgeneratorfunction(route.handler) or inspect.isasyncgenfunction(route.handler):
+            raise TypeError(f"the handler {route.handler!r} must not be a generator")
+        versions = self._routes.setdefault((event_type, aggregate_type), {})
         for version in schema_versions:
             if version in versions:
-                raise ValueError(f"schema version {version} of {event_type!r} already has {versions[version]!r}")
-            versions[version] = handler
+                other = versions[version].handler
+                raise ValueError(f"schema version {version} of {event_type!r} already has {other!r}")
+            versions[version] = route
 
-    def call(self, database: Database, event: Event) -> bool:
-        """Call the event's handler, and report whether it has one."""
-        versions = self._by_type.get(event.type)
+    def require_kind(self, asynchronous: bool) -> None:
+        for versions in self._routes.values():
+            for route in versions.values():
+                require_kind(route.handler, asynchronous)
+
+    def call(self, database: Database, event: Event, has_failed: bool) -> bool:
+        """Call the event's handler, and report whether it has one. An event that has failed must have one."""
+        versions = self._routes.get((event.type, event.aggregate_type)) or self._routes.get((event.type, None))
         if versions is None:
-            if not event.type:
-                raise LookupError('the record has no event type: if its topic has only one, add "" to that handler')
+            self._ignore(event, has_failed)
             return False
-        handler = versions.get(event.schema_version)
-        if handler is None:
+        route = versions.get(event.schema_version)
+        if route is None:
             raise LookupError(f"no handler reads schema version {event.schema_version} of {event.type!r}")
-        result = database.call(handler, event)
-        if result is not None and any(is_lazy(result) for is_lazy in _LAZY_RESULTS):  # a decorator has hidden it
-            raise TypeError(f"the handler {handler!r} must be synchronous, but returned {type(result).__name__}")
+        with handler_span(self._group, event):
+            if route.decode is not None:
+                vars(event)["payload"] = route.decode(event.value)
+            result = database.call(route.handler, event)
+        if result is not None and any(is_lazy(result) for is_lazy in _LAZY_RESULTS):
+            raise TypeError(f"the handler {route.handler!r} has returned a {type(result).__name__}, which never runs")
         return True
+
+    def _ignore(self, event: Event, has_failed: bool) -> None:
+        if not event.type:
+            raise LookupError('the record has no event type: if its topic has only one, add "" to that handler')
+        if has_failed:
+            raise LookupError(f"the event has failed before, and {event.type!r} has no handler: add one, or skip it")
+        if event.type not in self._ignored and len(self._ignored) < _MAX_IGNORED_TYPES:
+            self._ignored.add(event.type)
+            message = "Consumer %s ignores the event type %r of %r, which has no handler"
+            logger.warning(message, self._group, event.type, event.aggregate_type)

@@ -1,69 +1,43 @@
-"""One consumer's transactions."""
+"""One worker's transactions, and the rule for a handler's failure."""
 
-import logging
-import re
-import traceback
-from collections.abc import Callable
-from contextlib import AbstractContextManager, ExitStack, nullcontext
+import threading
+import time
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, ExitStack
+from typing import NamedTuple
 from uuid import UUID
 
 from walpost._database import Database
-from walpost._errors import causes, driver_error, sqlstate
-from walpost._functions import Functions, Outcomes, Record
+from walpost._errors import causes, describe, logger
+from walpost._event import Event
+from walpost._functions import Delivery, Functions, Record
 from walpost._handlers import Handlers
+from walpost._metrics import Metrics
 from walpost._settings import Settings
 
-logger = logging.getLogger("walpost")
+# These are in seconds.
+_THIRD_ATTEMPT_WITHIN = 2
+_LONGEST_BATCH = 10  # a batch of unexpectedly slow handlers must not outlast the poll interval
 
-# The SQLSTATEs that are not the event's fault. 25P02 means that the handler has caught a statement's error.
-_OUTAGE = re.compile("(?!25P02)(08|25|40|53|55|57|58)")
-
-Query = Callable[[Functions], Outcomes]
+Connect = Callable[[], AbstractContextManager[Database]]
 
 
-class Attempt:
-    """One transaction that runs the handlers for the rows of a SQL function."""
+class Failure(NamedTuple):
+    """The error of an event's handler, or of the commit after it."""
 
-    def __init__(self, sql: Functions, handlers: Handlers) -> None:
-        self._sql = sql
-        self._handlers = handlers
-        # The last event that reached a handler. A failed commit counts as its failure.
-        self.event_id: UUID | None = None
-        self._committing = False
-        self._lost = False
-
-    def run(self, query: Query) -> Outcomes:
-        database = self._sql.database
-        with database.transaction():
-            outcomes = query(self._sql)
-            # A handler that ends the transaction would separate the other events' effects from their records.
-            guard = self._sql.keeping_transaction if len(outcomes) > 1 else nullcontext
-            try:
-                for outcome, event in outcomes:
-                    if outcome == "apply":
-                        self.event_id = event.id
-                        with guard():
-                            if self._handlers.call(database, event):
-                                self._sql.probe()
-            except Exception:
-                self._lost = database.is_lost()  # after the rollback, the framework may have another connection
-                raise
-            self._committing = True
-        return outcomes
-
-    def lost_connection(self, error: Exception) -> bool:
-        return self._lost or (self._committing and driver_error(error) is not None and not sqlstate(error))
+    event: Event
+    error: Exception
 
 
 class Inbox:
     """Applies events on one connection, and parks those that fail. It connects again after close."""
 
-    def __init__(
-        self, connect: Callable[[], AbstractContextManager[Database]], settings: Settings, handlers: Handlers
-    ) -> None:
+    def __init__(self, connect: Connect, settings: Settings, handlers: Handlers, stop: threading.Event) -> None:
         self._connect = connect
         self._settings = settings
         self._handlers = handlers
+        self._stop = stop
+        self._metrics = Metrics(settings.group)
         self._resources = ExitStack()
         self._sql: Functions | None = None
 
@@ -77,51 +51,109 @@ class Inbox:
         self._sql = None
         self._resources.close()
 
-    def receive(self, position: int, record: Record) -> None:
-        """Apply or park a record's events. After an exception, the record must be received again."""
-        while self._process(lambda sql: sql.receive_next(position, record), record) is None:
-            pass  # a failure rolls back the other events too, so the query runs again
+    def receive(self, position: int, record: Record) -> UUID | None:
+        """Apply or park a record's event, and return the id of a parked event that can follow it.
 
-    def retry(self) -> bool:
-        """Retry one aggregate's parked events, and report whether any were due."""
-        return self._process(Functions.retry_parked, None) != []
+        After an exception, the record must be received again.
+        """
+        began = time.monotonic()
+        attempts = 0
+        while isinstance(result := self._attempt(lambda sql: sql.receive_one(position, record)), Failure):
+            if self._is_outage(result.error) or self._stop.is_set():
+                raise result.error
+            attempts += 1
+            if attempts == 1 or (attempts == 2 and time.monotonic() - began < _THIRD_ATTEMPT_WITHIN):
+                message = "Consumer %s tries event %s again: %s"
+                logger.warning(message, self._settings.group, result.event.id, describe(result.error))
+                continue
+            with self.sql.database.transaction():
+                # A restored database would otherwise hold the events that it has lost behind this one.
+                self.sql.check_bookmark(record.topic, record.partition, position)
+                self._park(result, record)
+        assert result is not None
+        self._report(result, time.monotonic() - began)
+        return result.due
 
-    def _process(self, query: Query, record: Record | None) -> Outcomes | None:
-        """Return the outcomes of one attempt, or None if it has parked an event."""
-        attempt = Attempt(self.sql, self._handlers)
+    def receive_batch(self, position: int, records: Sequence[Record]) -> bool:
+        """Apply the records in one transaction, and report whether it has committed."""
+        began = time.monotonic()
+        handled = 0
         try:
-            outcomes = attempt.run(query)
+            sql = self.sql
+            with sql.database.transaction(), sql.keeping_transaction():
+                deliveries = sql.receive_batch(position, records)
+                for delivery in deliveries:
+                    if self._stop.is_set() or time.monotonic() - began > _LONGEST_BATCH:
+                        raise TimeoutError("the consumer is stopping, or the batch takes too long")
+                    if delivery.outcome == "apply" and delivery.event is not None:
+                        sql.database.clear()
+                        handled += self._handlers.call(sql.database, delivery.event, delivery.reason == "failed")
         except Exception as error:
-            lost = attempt.lost_connection(error)
-            # A retry backs off after an outage too, or an event that times out would block the other retries.
-            if attempt.event_id is None or (record is not None and (lost or self._is_outage(error))):
+            logger.info("Consumer %s repeats a batch one by one: %s", self._settings.group, describe(error))
+            self._recover()
+            return False
+        self._metrics.count_attempts("applied", handled)
+        seconds = (time.monotonic() - began) / len(records)
+        for delivery in deliveries:
+            self._report(delivery, seconds)
+        return True
+
+    def retry(self, due: UUID | None) -> Delivery | None:
+        """Give one parked event one attempt, as Functions.retry_one chooses it. Return None if there is none.
+
+        The event backs off at any failure, or one that always times out would block the other retries.
+        """
+        began = time.monotonic()
+        result = self._attempt(lambda sql: sql.retry_one(due))
+        if isinstance(result, Failure):
+            with self.sql.database.transaction():
+                self._park(result, None)
+            result = Delivery("gap", "failed", result.event)
+        if result is not None:
+            self._report(result, time.monotonic() - began)
+        return result
+
+    def _attempt(self, query: Callable[[Functions], Delivery | None]) -> Delivery | Failure | None:
+        """Run the query and its event's handler in one transaction. A failure outside the handler is raised."""
+        sql = self.sql
+        handled = None
+        try:
+            with sql.database.transaction():
+                delivery = query(sql)
+                if delivery is not None and delivery.outcome == "apply" and delivery.event is not None:
+                    handled = delivery.event
+                    if self._handlers.call(sql.database, handled, delivery.reason == "failed"):
+                        sql.database.probe()
+                    else:
+                        handled = None
+        except Exception as error:
+            if handled is None:
                 raise
-            failure = error
-        else:
-            self._log_unapplied(outcomes)
-            return outcomes
-        if lost:
+            self._metrics.count_attempts("failed", 1)
+            self._recover()
+            return Failure(handled, error)
+        if handled is not None:
+            self._metrics.count_attempts("applied", 1)
+        return delivery
+
+    def _recover(self) -> None:
+        if self._sql is not None and not self._sql.database.is_reusable():
             self.close()
-        self._park(attempt.event_id, failure, record)
-        return None
 
     def _is_outage(self, error: Exception) -> bool:
-        outages = tuple(self._settings.outage_exceptions)
-        return bool(_OUTAGE.match(sqlstate(error))) or any(isinstance(cause, outages) for cause in causes(error))
+        return any(isinstance(cause, tuple(self._settings.outage_exceptions)) for cause in causes(error))
 
-    def _park(self, event_id: UUID, error: Exception, record: Record | None) -> None:
-        with self.sql.database.transaction():
-            self.sql.park_record(event_id, describe(error), record)
-        logger.error("Consumer %s parked event %s for a retry", self._settings.group, event_id, exc_info=error)
+    def _park(self, failure: Failure, record: Record | None) -> None:
+        self.sql.park_record(failure.event.id, describe(failure.error), record)
+        message = "Consumer %s parked event %s for a retry"
+        logger.error(message, self._settings.group, failure.event.id, exc_info=failure.error)
 
-    def _log_unapplied(self, outcomes: Outcomes) -> None:
-        for outcome, event in outcomes:
-            if outcome not in ("apply", "duplicate"):
-                what = f"event {event.id} of {event.aggregate_type} {event.aggregate_id!r}"
-                logger.warning("Consumer %s did not apply %s: %s", self._settings.group, what, outcome)
-
-
-def describe(error: Exception) -> str:
-    """Return the error's type and message. For a database's error, that omits the framework's copy of the statement."""
-    wraps_driver = error.__cause__ is not None and error.__cause__ is driver_error(error)
-    return "".join(traceback.format_exception_only(error.__cause__ if wraps_driver else error)).strip()
+    def _report(self, delivery: Delivery, seconds: float) -> None:
+        event = delivery.event
+        if event is None:
+            return
+        self._metrics.count_event(delivery.outcome, delivery.reason, seconds)
+        if delivery.outcome not in ("apply", "duplicate"):
+            what = f"event {event.id} of {event.aggregate_type} {event.aggregate_id!r}"
+            why = delivery.reason if delivery.outcome == "gap" else delivery.outcome
+            logger.warning("Consumer %s did not apply %s: %s", self._settings.group, what, why)

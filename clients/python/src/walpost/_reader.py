@@ -1,95 +1,120 @@
-"""The loop that connects a Kafka client to an inbox."""
+"""The loop that connects a Kafka client to an inbox. Threads and asynchronous tasks run the same loop."""
 
+import math
 import threading
 import time
-from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager
-from typing import Any, NamedTuple, cast
+from collections import deque
+from collections.abc import Callable, Collection, Hashable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+from uuid import UUID
 
-import confluent_kafka
-from confluent_kafka import KafkaError, KafkaException, TopicPartition
-
-from walpost._errors import ConsumerStoppedError
+from walpost import _metrics
+from walpost._errors import ConsumerStoppedError, describe, logger
 from walpost._functions import Record
-from walpost._inbox import Inbox, describe, logger
+from walpost._inbox import Inbox
 from walpost._settings import Settings
 
+if TYPE_CHECKING:
+    from walpost._kafka import Client, Key
+
+# Offload calls a function that blocks, with its arguments. A task passes it to a thread, and a thread just calls it.
+Offload = Callable[..., Any]
+
 # These are in seconds.
-_POLL_TIMEOUT = 0.25
-_KAFKA_TIMEOUT = 10
 _BACKOFF = 1
 _COMMIT_INTERVAL = 1
+_POLL_INTERVAL = 1  # while fetched records wait, so that the group keeps this member
 _CHECK_INTERVAL = 5
+_LOCKED_INTERVAL = 5
 _RETRY_INTERVAL = 5
+_GAUGE_INTERVAL = 30
 _RETRY_TURN = 1  # how long retries may keep new records waiting
+_RELEASE_TURN = 5  # how long the events that a record releases may keep the next record waiting
+_BATCH_DURATION = 1
 
-_DEFAULT_CONFIG = {
-    "logger": logger.getChild("kafka"),
-    "topic.metadata.refresh.interval.ms": 10_000,  # by default, a new topic can go unnoticed for five minutes
-    "fetch.queue.backoff.ms": 100,  # by default, a full queue pauses fetching for a second
-}
-_FIXED_CONFIG = {
-    "auto.offset.reset": "earliest",
-    "allow.auto.create.topics": False,
-    # Only the reader commits, because a commit without its mark counts as an operator's reset.
-    "enable.auto.commit": False,
-    "enable.partition.eof": False,
-}
-
-Partition = tuple[str, int]
+_FETCH_SIZE = 500
 
 
-class Position(NamedTuple):
-    """A partition's next offset, and the metadata for its commit."""
+@dataclass
+class Partition:
+    """An assigned partition. It is open while it has a mark, the metadata for its commits."""
 
-    offset: int
-    mark: str
+    offset: int | None = None  # of the first unfinished record
+    mark: str | None = None
+    open_at: float = 0
+    markers_end: int = 0  # the client's offset when it last had no record, which can be past transaction markers
+    singles: int = 0  # how many records of a failed batch must still run one by one
 
 
 class Reader:
-    """Reads a partition only while it has a position for it.
+    """Reads a partition only while it is open.
 
-    A failure drops the position, and the partition is then opened again, so the database decides where it continues.
+    A failure closes the partition, and it is then opened again, so the database decides where it continues.
     """
 
-    def __init__(self, inbox: Inbox, settings: Settings, stop: threading.Event) -> None:
+    def __init__(self, number: int, inbox: Inbox, settings: Settings, stop: threading.Event, started: threading.Event):
+        self._number = number
         self._inbox = inbox
         self._settings = settings
         self._stop = stop
-        config: dict[str, Any] = {**_DEFAULT_CONFIG, **settings.kafka, **_FIXED_CONFIG, "group.id": settings.group}
-        self._kafka = confluent_kafka.Consumer(config)
-        self._assigned: set[Partition] = set()
-        self._positions: dict[Partition, Position] = {}
-        self._uncommitted: dict[Partition, Position] = {}
-        self._commit_at = 0.0
-        self._check_at = 0.0
-        self._retry_at = 0.0
+        self._started = started  # the consumer's readers share it
+        self._metrics = _metrics.Metrics(settings.group)
+        self._fetched: dict[Key, deque[Record]] = {}
+        self._uncommitted: dict[Key, tuple[int, str]] = {}
+        self._batch_size = 1
+        self._commit_at = self._poll_at = self._check_at = self._retry_at = self._open_at = 0.0
+        self._gauges_at = 0.0 if number == 0 and _metrics.ENABLED else math.inf
+        # The monitor's thread reads these.
+        self.client: Client | None = None
+        self.partitions: dict[Key, Partition] = {}
+        self.blocked_since: dict[Hashable, float] = {}
 
-    def run(self) -> None:
-        with closing(self._inbox), closing(self._kafka):  # closing the client revokes its partitions, which commits
-            topics = list(self._settings.topics)
-            self._kafka.subscribe(topics, on_assign=self._on_assign, on_revoke=self._on_revoke, on_lost=self._on_lost)
+    def run(self, offload: Offload) -> None:
+        self._offload = offload
+        self._kafka: Client = offload(self._create_client)
+        try:
+            self.client = self._kafka
+            offload(self._kafka.subscribe, self._on_assign, self._on_revoke, self._on_lost)
             while not self._stop.is_set():
                 self._take_turn()
+        finally:
+            self.client = None
+            try:
+                offload(self._kafka.close)
+            finally:
+                self._inbox.close()
+
+    def _create_client(self) -> "Client":
+        from walpost._kafka import Client
+
+        return Client(self._settings, self._number)
 
     def _take_turn(self) -> None:
         now = time.monotonic()
         if now >= self._commit_at:
-            self._commit()
-        with self._attempting("check or open its partitions"):
-            if now >= self._check_at:
-                self._check()
-            if len(self._positions) < len(self._assigned):
-                self._open()
+            self._offload(self._commit)
+        if now >= self._check_at:
+            self._check()
+        if now >= self._open_at:
+            self._open()
         if now >= self._retry_at:
-            with self._attempting("retry parked events"):
-                self._retry()
-        with self._attempting("poll Kafka"):
-            self._read()
+            self._retry()
+        if now >= self._gauges_at:
+            self._read_gauges()
+        if now >= self._poll_at or not self._fetched:
+            self._offload(self._fetch)
+        if self._fetched and not self._stop.is_set():
+            self._process()
 
     @contextmanager
-    def _attempting(self, what: str) -> Iterator[None]:
-        """Log the block's failure, and back off. The next block gets a new connection."""
+    def _attempting(self, what: str, step: Hashable = None) -> Iterator[None]:
+        """Log the block's failure, after which the next block gets a new connection.
+
+        The step counts as blocked from its first attempt until one succeeds.
+        """
+        self.blocked_since.setdefault(step or what, time.monotonic())
         try:
             yield
         except ConsumerStoppedError:
@@ -97,111 +122,202 @@ class Reader:
         except Exception as error:
             self._warn(what, error)
             self._inbox.close()
-            time.sleep(_BACKOFF)
+        else:
+            del self.blocked_since[step or what]
 
     def _warn(self, what: str, error: Exception) -> None:
         logger.warning("Consumer %s could not %s, and will try again: %s", self._settings.group, what, describe(error))
 
-    def _read(self) -> None:
-        message = self._kafka.poll(_POLL_TIMEOUT)
-        if message is None or self._stop.is_set():
-            return
-        if problem := message.error():
-            if problem.fatal() or problem.code() == KafkaError._FATAL:
-                raise ConsumerStoppedError(f"consumer {self._settings.group} has stopped: {problem.str()}")
-            logger.warning("Consumer %s is waiting for Kafka: %s", self._settings.group, problem.str())
-            return
-        partition = cast(Partition, (message.topic(), message.partition()))
-        position = self._positions.pop(partition, None)
-        if position is None:  # opening the partition fetches the record again
-            return
-        offset = cast(int, message.offset())
-        with self._attempting(f"process {partition[0]}/{partition[1]} offset {offset}"):
-            headers = cast(list[tuple[str, bytes | None]], message.headers() or [])
-            record = Record(*partition, offset, message.key(), message.value(), headers, message.timestamp()[1])
-            self._inbox.receive(position.offset, record)
-            self._move(partition, Position(offset + 1, position.mark))
-
-    def _move(self, partition: Partition, position: Position) -> None:
-        self._positions[partition] = position
-        self._uncommitted[partition] = position
-
-    def _open(self) -> None:
-        """Open the assigned partitions that have no position."""
-        self._commit()
-        closed = [TopicPartition(*partition) for partition in self._assigned - self._positions.keys()]
-        for committed in self._kafka.committed(closed, _KAFKA_TIMEOUT):
-            if committed.error:
-                raise KafkaException(committed.error)
-            partition = (committed.topic, committed.partition)
-            earliest, _ = self._kafka.get_watermark_offsets(TopicPartition(*partition), _KAFKA_TIMEOUT)
-            metadata = read_metadata(committed, self._settings.group)
-            sql = self._inbox.sql
-            with sql.database.transaction():
-                offset, mark, warning = sql.open_partition(*partition, committed.offset, metadata, earliest)
-            if warning:
-                logger.warning("%s", warning)
-            self._kafka.seek(TopicPartition(*partition, offset))
-            self._move(partition, Position(offset, mark))
-        self._commit()
-
-    def _commit(self) -> None:
-        """Commit the positions. If that fails, the records are at worst read again as duplicates."""
-        offsets = [TopicPartition(*partition, *position) for partition, position in self._uncommitted.items()]
+    def _fetch(self) -> None:
+        """Poll the client, and keep the records of open partitions. Opening a partition fetches its records again."""
+        is_idle = not self._fetched
         try:
-            for result in self._kafka.commit(offsets=offsets, asynchronous=False) if offsets else ():
-                if result.error:
-                    raise KafkaException(result.error)
-            self._uncommitted.clear()
-        except KafkaException as error:
-            self._warn("commit its offsets", error)
-        self._commit_at = time.monotonic() + _COMMIT_INTERVAL
+            records = self._kafka.fetch(max(_FETCH_SIZE, self._batch_size) if is_idle else 1, wait=is_idle)
+            if is_idle and not records:
+                for key, offset in self._kafka.get_positions(self._get_open()).items():
+                    self.partitions[key].markers_end = offset
+        except ConsumerStoppedError:
+            raise
+        except Exception as error:
+            self._warn("poll Kafka", error)
+            self._close(self._get_open())  # the failed call may have taken records from the client
+            self._stop.wait(_BACKOFF)
+            return
+        open_keys = self._get_open()
+        for record in records:
+            if (key := (record.topic, record.partition)) in open_keys:
+                self._fetched.setdefault(key, deque()).append(record)
+        self._poll_at = time.monotonic() + _POLL_INTERVAL
 
-    def _check(self) -> None:
-        """Fail if the database has lost effects. A pool can hide a failover, and a quiet partition would not notice."""
-        positions = self._positions
-        self._positions = {}  # after a failure, all partitions are opened again
-        sql = self._inbox.sql
-        with sql.database.transaction():
-            sql.require_version()
-            for partition, position in positions.items():
-                sql.check_bookmark(*partition, position.offset)
-        self._positions = positions
-        self._check_at = time.monotonic() + _CHECK_INTERVAL
+    def _process(self) -> None:
+        """Process the next record or batch of one partition. The partitions take turns."""
+        key = next(iter(self._fetched))
+        waiting = self._fetched.pop(key)
+        partition = self.partitions[key]
+        position = partition.offset
+        assert position is not None
+        records = [waiting.popleft() for _ in range(1 if partition.singles else min(self._batch_size, len(waiting)))]
+        began = time.monotonic()
+        due = None
+        with self._attempting(f"process {key[0]}/{key[1]} offset {records[0].offset}", key):
+            if len(records) == 1:
+                due = self._inbox.receive(position, records[0])
+                partition.singles = max(partition.singles - 1, 0)
+                self._advance(key, records, began)
+            elif self._inbox.receive_batch(position, records):
+                self._advance(key, records, began)
+            else:
+                waiting.extendleft(reversed(records))
+                partition.singles = len(records)
+        if key in self.blocked_since:
+            self._offload(self._close, [key])
+        elif waiting:
+            self._fetched[key] = waiting
+        if due is not None:
+            self._release(due)
+
+    def _advance(self, key: "Key", records: list[Record], began: float) -> None:
+        """Move past the records, and size the next batch from the time that they took."""
+        self._move(key, records[-1].offset + 1)
+        fitting = len(records) * _BATCH_DURATION / max(time.monotonic() - began, 1e-6)
+        self._batch_size = max(1, min(int(fitting), self._settings.batch))
+
+    def _move(self, key: "Key", offset: int) -> None:
+        partition = self.partitions[key]
+        assert partition.mark is not None
+        partition.offset = offset
+        partition.markers_end = 0
+        self._uncommitted[key] = (offset, partition.mark)
+
+    def _release(self, due: UUID | None) -> None:
+        """Apply the parked events that follow a record. The retries take over what the turn leaves."""
+        deadline = time.monotonic() + _RELEASE_TURN
+        with self._attempting("retry parked events"):
+            while due is not None and not self._stop.is_set():
+                if time.monotonic() > deadline:
+                    self._retry_at = 0
+                    return
+                delivery = self._inbox.retry(due)
+                due = delivery.due if delivery else None
 
     def _retry(self) -> None:
         """Retry the parked events that are due. While there are more, retries and new records get equal time."""
         began = time.monotonic()
         self._retry_at = began + _RETRY_INTERVAL
-        while not self._stop.is_set() and self._inbox.retry():
-            spent = time.monotonic() - began
-            if spent > _RETRY_TURN:
-                self._retry_at = time.monotonic() + spent
-                return
+        due = None
+        with self._attempting("retry parked events"):
+            while not self._stop.is_set():
+                delivery = self._inbox.retry(due)
+                if delivery is None and due is None:
+                    return
+                due = delivery.due if delivery else None
+                spent = time.monotonic() - began
+                if spent > _RETRY_TURN:
+                    self._retry_at = time.monotonic() + spent
+                    return
 
-    def _on_assign(self, _: object, partitions: Iterable[TopicPartition]) -> None:
-        self._assigned.update((each.topic, each.partition) for each in partitions)
+    def _get_open(self) -> set["Key"]:
+        return {key for key, partition in self.partitions.items() if partition.mark is not None}
 
-    def _on_revoke(self, kafka: object, partitions: Iterable[TopicPartition]) -> None:
+    def _open(self) -> None:
+        """Open the closed partitions whose time has come. At the consumer's start, also make its failed events due."""
+        now = time.monotonic()
+        keys = [key for key, each in self.partitions.items() if each.mark is None and each.open_at <= now]
+        with self._attempting("open its partitions"):
+            if keys:
+                self._offload(self._commit)
+                for key, start in self._offload(self._kafka.fetch_starts, keys).items():
+                    self._open_partition(key, *start)
+                self._offload(self._commit)
+            if self._get_open() and not self._started.is_set():
+                with self._inbox.sql.database.transaction():
+                    self._inbox.sql.retry_events()
+                self._started.set()
+                self._retry_at = 0
+            closed = [each.open_at for each in self.partitions.values() if each.mark is None]
+            self._open_at = min(closed, default=math.inf)
+            return
+        self._open_at = time.monotonic() + _BACKOFF
+
+    def _open_partition(self, key: "Key", group_offset: int, metadata: str, earliest: int) -> None:
+        partition = self.partitions[key]
+        if partition.offset is None:
+            partition.offset = max(group_offset, earliest)
+        sql = self._inbox.sql
+        with sql.database.transaction():
+            opening = sql.open_partition(*key, group_offset, metadata, earliest)
+        if opening is None:
+            message = "Consumer %s waits for %s/%s, whose bookmark another instance has locked"
+            logger.warning(message, self._settings.group, *key)
+            self.blocked_since.setdefault(("locked", key), time.monotonic())
+            self._offload(self._close, [key], _LOCKED_INTERVAL)
+            return
+        self.blocked_since.pop(("locked", key), None)
+        if opening.warning:
+            logger.warning("%s", opening.warning)
+        self._metrics.count_lost(opening.lost_records)
+        self._offload(self._kafka.resume_at, key, opening.offset)
+        partition.mark = opening.mark
+        self._move(key, opening.offset)
+
+    def _close(self, keys: Collection["Key"], delay: float = _BACKOFF) -> None:
+        """Stop reading these partitions, and open them again after the delay."""
+        for key in keys:
+            partition = self.partitions[key]
+            partition.mark = None
+            partition.open_at = time.monotonic() + delay
+            self._open_at = min(self._open_at, partition.open_at)
+            self._fetched.pop(key, None)
+            self._kafka.pause(key)
+
+    def _commit(self) -> None:
+        """Commit the positions. If that fails, the records are at worst read again as duplicates."""
+        try:
+            if self._uncommitted:
+                self.blocked_since.setdefault("commit", time.monotonic())
+                self._kafka.commit(self._uncommitted)
+            self._uncommitted.clear()
+            self.blocked_since.pop("commit", None)
+        except Exception as error:
+            self._warn("commit its offsets", error)
+        self._commit_at = time.monotonic() + _COMMIT_INTERVAL
+
+    def _check(self) -> None:
+        """Close all partitions if the database has lost effects, which a pool can hide from a quiet partition."""
+        with self._attempting("check its partitions"):
+            sql = self._inbox.sql
+            with sql.database.transaction():
+                sql.require_version()
+                for key, partition in self.partitions.items():
+                    if partition.mark is not None and partition.offset is not None:
+                        sql.check_bookmark(*key, partition.offset)
+            self._check_at = time.monotonic() + _CHECK_INTERVAL
+            return
+        self._check_at = time.monotonic() + _BACKOFF  # before the partitions are opened again
+        self._offload(self._close, self._get_open())
+
+    def _read_gauges(self) -> None:
+        self._gauges_at = time.monotonic() + _GAUGE_INTERVAL
+        try:
+            with self._inbox.sql.database.transaction():
+                self._metrics.set_unapplied(self._inbox.sql.count_unapplied())
+        except Exception as error:  # a role without privileges on the views can still consume
+            self._warn("count its parked events", error)
+            self._inbox.close()
+
+    def _on_assign(self, keys: list["Key"]) -> None:
+        self._on_lost(keys)
+        self.partitions.update((key, Partition()) for key in keys)
+        self._open_at = 0
+
+    def _on_revoke(self, keys: list["Key"]) -> None:
         self._commit()
-        self._on_lost(kafka, partitions)
+        self._on_lost(keys)
 
-    def _on_lost(self, _: object, partitions: Iterable[TopicPartition]) -> None:
-        for each in partitions:
-            partition = (each.topic, each.partition)
-            self._assigned.discard(partition)
-            self._positions.pop(partition, None)
-            self._uncommitted.pop(partition, None)
-
-
-def read_metadata(committed: TopicPartition, group: str) -> str:
-    """Return a commit's metadata, with nothing after the consumer's mark.
-
-    confluent-kafka reads metadata up to a NUL, which only it commits. Random bytes thus follow another client's mark.
-    """
-    try:
-        metadata = committed.metadata or ""
-    except UnicodeDecodeError as error:
-        metadata = error.object.decode(errors="replace")
-    mark = f"walpost:{group}"
-    return mark if metadata.startswith(mark) else metadata
+    def _on_lost(self, keys: list["Key"]) -> None:
+        for key in keys:
+            self.partitions.pop(key, None)
+            self._fetched.pop(key, None)
+            self._uncommitted.pop(key, None)
+            self.blocked_since.pop(key, None)
+            self.blocked_since.pop(("locked", key), None)

@@ -3,7 +3,7 @@
 from importlib.resources import files
 
 # The version of the consumer's tables that this package needs.
-CONSUMER_VERSION = 14
+CONSUMER_VERSION = 15
 
 
 def outbox_sql() -> str:
@@ -11,6 +11,27 @@ def outbox_sql() -> str:
     return files("walpost").joinpath("sql/outbox.sql").read_text(encoding="utf-8")
 
 
-def consumer_sql() -> str:
-    """Return the script that creates or upgrades the consumer's tables and functions."""
-    return files("walpost").joinpath("sql/consumer.sql").read_text(encoding="utf-8")
+def consumer_sql(schema: str | None = None) -> str:
+    """Return the script that creates or upgrades the consumer's tables and functions.
+
+    With a schema, it creates them there, and they work from any search path.
+    """
+    check_schema(schema)
+    script = files("walpost").joinpath("sql/consumer.sql").read_text(encoding="utf-8")
+    if not schema:
+        return script
+    return (
+        f"do $walpost_python$ begin\nperform set_config('walpost.schema', '{schema}', true);\n{script}"
+        "perform set_config('walpost.schema', '', true);\nend $walpost_python$;\n"
+    )
+
+
+def check_schema(schema: str | None) -> None:
+    """Refuse a schema's name that the script cannot hold."""
+    if schema and (set(schema) & set("'\"$\\%{}\0") or len(schema.encode()) > 63):
+        raise ValueError(f"the schema {schema!r} must have at most 63 bytes, and none of ' \" $ \\ % {{ }}")
+
+
+def qualify(schema: str | None, name: str) -> str:
+    """Return the name of a consumer's table or function for use in a statement."""
+    return f'"{schema}".{name}' if schema else name

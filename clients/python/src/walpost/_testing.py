@@ -1,80 +1,116 @@
 """The part of OutboxTester that all frameworks share."""
 
 import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from functools import partial
 
 from walpost._consumer import BaseConsumer
 from walpost._database import Database
 from walpost._event import Event
-from walpost._functions import Functions, Record, to_event
-from walpost._inbox import Attempt
-from walpost._outbox import quote_table
+from walpost._functions import Delivery, Functions, Record, to_bytes, to_event
+from walpost._outbox import COLUMNS_SQL, FIELDS, Table, quote_table
 from walpost._tables import consumer_sql, outbox_sql
 
-# The columns are those of to_event.
+# The first columns are those of to_event. A field without a column is null.
 _EMITTED = """
-select event_id::text, aggregate_type, aggregate_id, event_type,
+select {event_id}::text, {aggregate_type}, {aggregate_id}::text, {event_type}, {aggregate_version},
+       coalesce({schema_version}, 1), {occurred_at}, {tenant_id}, {traceparent}, {tracestate},
        case when pg_typeof(payload) = 'bytea'::regtype then payload::text::bytea
             else convert_to(payload::text, 'UTF8') end,
-       aggregate_version, schema_version, occurred_at, tenant_id, '', coalesce(names, '{{}}'), coalesce(texts, '{{}}')
-  from {table}, lateral (
+       coalesce(names, '{{}}'), coalesce(texts, '{{}}')
+  from {table} outbox, lateral (
        select array_agg(key) as names, array_agg(convert_to(value, 'UTF8')) as texts
-         from jsonb_each_text(case when jsonb_typeof(headers) = 'object' then headers end)) header
- order by seq"""
+         from jsonb_each_text(case when jsonb_typeof({headers}::jsonb) = 'object' then {headers}::jsonb end)) header
+ order by outbox.{order}"""
+# A savepoint's release checks no deferred constraint. The exception undoes the change of their mode.
+_CHECK_CONSTRAINTS = """
+do $$ begin set constraints all immediate; raise sqlstate 'WP999'; exception when sqlstate 'WP999' then end $$"""
 
 
-class BaseTester:
+class BaseTester(ABC):
     """Lets tests read the outbox and deliver events, with PostgreSQL but without Kafka or a relay.
 
     Each method works within the test's transaction if there is one, and otherwise commits.
     """
 
-    def __init__(self, database: Database, table: str) -> None:
-        self._database = database
-        self._table = quote_table(table)
+    def __init__(self, table: str) -> None:
+        self._table = table
 
-    def create_tables(self) -> None:
+    def create_tables(self, schema: str | None = None) -> None:
         """Create the outbox and the consumer's tables, for a test database that is built without migrations."""
-        with self._database.transaction():
-            self._database.query(outbox_sql())
-            self._database.query(consumer_sql())
+        database = self._get_database(None)
+        with database.transaction():
+            database.query(outbox_sql())
+            database.query(consumer_sql(schema))
 
     def emitted(self, event_type: str | None = None) -> list[Event]:
         """Return the outbox's events, or those of one type, in the order of their insertion."""
-        with self._database.transaction():
-            events = map(to_event, self._database.query(_EMITTED.format(table=self._table)))
+        database = self._get_database(None)
+        with database.transaction():
+            table = Table(self._table, database.query(COLUMNS_SQL, [quote_table(self._table)]))
+            names = dict.fromkeys(FIELDS, "null") | table.columns
+            order = "ctid" if table.is_debeziums else "seq"
+            rows = database.query(_EMITTED.format(table=table.name, order=order, **names))
+        events = [
+            to_event(row, "", to_bytes(value), list(zip(keys, map(to_bytes, values), strict=True)))
+            for *row, value, keys, values in rows
+        ]
         return [event for event in events if event_type in (None, event.type)]
 
     def deliver(self, consumer: BaseConsumer[...], event: Event) -> str:
-        """Deliver an event, and return its outcome: apply, duplicate, stale or gap.
+        """Deliver an event and all that it releases, and return its outcome: apply, duplicate, stale, gap or ignored.
 
         A handler's exception is raised, and the event is not parked.
         """
-        fields = {
-            "id": event.id,
-            "aggregate_type": event.aggregate_type,
-            "aggregate_version": event.version,
-            "event_type": event.type,
-            "schema_version": event.schema_version,
-            "occurred_at": event.occurred_at and event.occurred_at.isoformat(),
-            "tenant_id": event.tenant_id,
-        }
-        headers = [*event.headers, *((name, str(value).encode()) for name, value in fields.items() if value)]
-        topic = event.topic or consumer._settings.topics[0]
-        record = Record(topic, 0, 0, event.aggregate_id.encode(), event.value, headers, int(time.time() * 1000))
-        attempt = Attempt(Functions(self._database_of(consumer), consumer._settings), consumer._handlers)
-        outcome, _ = attempt.run(lambda sql: sql.receive_record(record))[0]
-        return outcome
+        sql = Functions(self._get_database(consumer), consumer._settings)
+        with sql.database.transaction():
+            sql.require_version()
+
+        def apply(query: Callable[[], Delivery | None]) -> Delivery | None:
+            with sql.database.transaction():
+                delivery = query()
+                if delivery is not None and delivery.outcome == "apply" and delivery.event is not None:
+                    if not consumer._handlers.call(sql.database, delivery.event, delivery.reason == "failed"):
+                        return delivery._replace(outcome="ignored")
+                    sql.database.query(_CHECK_CONSTRAINTS)
+                return delivery
+
+        record = _to_record(event, event.topic or consumer._settings.topics[0])
+        first = last = apply(partial(sql.receive_one, None, record))
+        while last is not None and last.due is not None:
+            last = apply(partial(sql.retry_one, last.due))
+        assert first is not None
+        return first.outcome
 
     def clear_outbox(self) -> None:
         """Delete the outbox's events. The table refuses TRUNCATE."""
-        with self._database.transaction():
-            self._database.query(f"delete from {self._table}")
+        database = self._get_database(None)
+        with database.transaction():
+            database.query(f"delete from {quote_table(self._table)}")
 
     def reset_consumer(self, consumer: BaseConsumer[...]) -> None:
         """Delete all that the consumer has recorded about its events."""
-        database = self._database_of(consumer)
+        database = self._get_database(consumer)
         with database.transaction():
             Functions(database, consumer._settings).reset_consumer()
 
-    def _database_of(self, consumer: BaseConsumer[...]) -> Database:
-        return self._database
+    @abstractmethod
+    def _get_database(self, consumer: BaseConsumer[...] | None) -> Database:
+        """Return the test's connection to the consumer's database, or with None to the outbox's."""
+
+
+def _to_record(event: Event, topic: str) -> Record:
+    fields = {
+        "id": event.id,
+        "aggregate_type": event.aggregate_type,
+        "aggregate_version": event.version,
+        "event_type": event.type,
+        "schema_version": event.schema_version,
+        "occurred_at": event.occurred_at and event.occurred_at.isoformat(),
+        "tenant_id": event.tenant_id,
+        "traceparent": event.traceparent,
+        "tracestate": event.tracestate,
+    }
+    headers = [*event.headers, *((name, str(value).encode()) for name, value in fields.items() if value)]
+    return Record(topic, 0, 0, event.aggregate_id.encode(), event.value, headers, int(time.time() * 1000))

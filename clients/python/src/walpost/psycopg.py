@@ -1,21 +1,23 @@
 """walpost for psycopg 3."""
 
-from collections.abc import Callable, Iterator, Sequence
+import json
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
 from typing import Any, Unpack
 from uuid import UUID
 
 from psycopg import AsyncConnection, BaseConnection, Connection, IsolationLevel, Rollback
 from psycopg.adapt import PyFormat
-from psycopg.pq import TransactionStatus
 from psycopg.rows import tuple_row
 from psycopg.types.json import Jsonb
 
-from walpost._consumer import BaseConsumer, ConsumerOptions
-from walpost._database import Database, Handler, Rows
+from walpost._consumer import BaseConsumer
+from walpost._database import IDLE, Database, Handler, Rows
 from walpost._errors import NoTransactionError
-from walpost._event import Encoder, Event
-from walpost._outbox import DEFAULT_TABLE, EmitOptions, create_insert
+from walpost._event import Event
+from walpost._outbox import COLUMNS_SQL, DEFAULT_TABLE, EmitOptions, known_tables, quote_table, remember_table
+from walpost._payloads import Encoder, encode_json
+from walpost._settings import ConsumerOptions
 from walpost._testing import BaseTester
 
 __all__ = ["Consumer", "OutboxTester", "aemit", "emit"]
@@ -31,7 +33,12 @@ def emit(
 ) -> UUID:
     """Write an event in the connection's open transaction, and return its id. set_json_dumps chooses the encoder."""
     _require_transaction(connection)
-    insert = create_insert(_get_encoder(connection), aggregate_type, aggregate_id, event_type, payload, options)
+    database, name = _identify_database(connection), options.pop("table", DEFAULT_TABLE)
+    table = known_tables.get((database, name))
+    if table is None:
+        cursor = connection.cursor(row_factory=tuple_row).execute(COLUMNS_SQL, [quote_table(name)])
+        table = remember_table(database, name, cursor.fetchall())
+    insert = table.create_insert(_get_encoder(connection), aggregate_type, aggregate_id, event_type, payload, options)
     connection.execute(insert.sql, insert.parameters)
     return insert.event_id
 
@@ -46,18 +53,29 @@ async def aemit(
 ) -> UUID:
     """Write an event as emit does, on an asynchronous connection."""
     _require_transaction(connection)
-    insert = create_insert(_get_encoder(connection), aggregate_type, aggregate_id, event_type, payload, options)
+    database, name = _identify_database(connection), options.pop("table", DEFAULT_TABLE)
+    table = known_tables.get((database, name))
+    if table is None:
+        cursor = await connection.cursor(row_factory=tuple_row).execute(COLUMNS_SQL, [quote_table(name)])
+        table = remember_table(database, name, await cursor.fetchall())
+    insert = table.create_insert(_get_encoder(connection), aggregate_type, aggregate_id, event_type, payload, options)
     await connection.execute(insert.sql, insert.parameters)
     return insert.event_id
 
 
 def _require_transaction(connection: BaseConnection[Any]) -> None:
-    if connection.info.transaction_status == TransactionStatus.IDLE:
+    if connection.pgconn.transaction_status == IDLE:
         raise NoTransactionError("emit needs a transaction: put the change and emit into one connection.transaction()")
+
+
+def _identify_database(connection: BaseConnection[Any]) -> Hashable:
+    return connection.pgconn.host, connection.pgconn.port, connection.pgconn.db
 
 
 def _get_encoder(connection: BaseConnection[Any]) -> Encoder:
     dumper = connection.adapters.get_dumper(Jsonb, PyFormat.TEXT)(Jsonb, connection)
+    if getattr(dumper, "dumps", None) is json.dumps:
+        return encode_json
     return lambda value: bytes(dumper.dump(Jsonb(value)) or b"")
 
 
@@ -67,6 +85,14 @@ class _Database(Database):
     def __init__(self, connection: Connection[Any]) -> None:
         self._connection = connection
         self._cursor = connection.cursor(row_factory=tuple_row)
+        check_statement = self.check_statement
+
+        class CheckedCursor(connection.cursor_factory):  # type: ignore[name-defined,misc]
+            def execute(self, query: object, *args: Any, **kwargs: Any) -> Any:
+                check_statement(query)
+                return super().execute(query, *args, **kwargs)
+
+        self._checked_cursor = CheckedCursor
 
     def transaction(self) -> AbstractContextManager[object]:
         return self._connection.transaction()
@@ -75,14 +101,25 @@ class _Database(Database):
         self._cursor.execute(sql, parameters, prepare=None if parameters else False)
         return [] if self._cursor.rownumber is None else self._cursor.fetchall()
 
-    def call(self, handler: Handler, event: Event) -> object:
+    def query_in_autocommit(self, sql: str, parameters: Sequence[object]) -> None:
+        self._connection.autocommit = True  # the sweep's connection has no other use
+        self.query(sql, parameters)
+
+    def is_reusable(self) -> bool:
+        return self._get_status() == IDLE
+
+    def _invoke(self, handler: Handler, event: Event) -> object:
+        connection = self._connection
+        usual_cursor, connection.cursor_factory = connection.cursor_factory, self._checked_cursor
         try:
-            return handler(event, self._connection)
+            return handler(event, connection)
         except Rollback as error:  # the transaction's block would swallow it
             raise RuntimeError("the handler rolled the transaction back") from error
+        finally:
+            connection.cursor_factory = usual_cursor
 
-    def is_lost(self) -> bool:
-        return self._connection.broken
+    def _get_status(self) -> int:
+        return self._connection.pgconn.transaction_status
 
 
 class Consumer(BaseConsumer[[Event, Connection[Any]]]):
@@ -104,7 +141,7 @@ class Consumer(BaseConsumer[[Event, Connection[Any]]]):
         database = self._database
         with closing(Connection.connect(database) if isinstance(database, str) else database()) as connection:
             connection.commit()  # the function may have run SET
-            connection.autocommit = True
+            connection.autocommit = False  # no statement commits by itself after a handler has ended the transaction
             connection.isolation_level = IsolationLevel.READ_COMMITTED
             yield _Database(connection)
 
@@ -113,4 +150,8 @@ class OutboxTester(BaseTester):
     """Reads the outbox and delivers events on a test's connection."""
 
     def __init__(self, connection: Connection[Any], *, table: str = DEFAULT_TABLE) -> None:
-        super().__init__(_Database(connection), table)
+        super().__init__(table)
+        self._database = _Database(connection)
+
+    def _get_database(self, consumer: BaseConsumer[...] | None) -> Database:
+        return self._database

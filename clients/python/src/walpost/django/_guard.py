@@ -1,4 +1,4 @@
-"""Refuses a handler's queries on a second connection to the consumer's database, which would commit separately.
+"""Checks a handler's queries, and refuses those on a second connection to its database, which would commit separately.
 
 Django has one connection for each thread. Under asyncio.run, a coroutine's queries run in another thread, which
 inherits the handler's context variables.
@@ -18,6 +18,7 @@ from django.dispatch import receiver
 @dataclass
 class _HandlerCall:
     connection: BaseDatabaseWrapper
+    check_statement: Callable[[str], None]
     running: bool = True
     refusal: RuntimeError | None = None
 
@@ -26,9 +27,10 @@ _current_call: ContextVar[_HandlerCall | None] = ContextVar("walpost_handler_cal
 
 
 @contextmanager
-def only_connection(connection: BaseDatabaseWrapper) -> Iterator[None]:
+def checking_queries(connection: BaseDatabaseWrapper, check_statement: Callable[[str], None]) -> Iterator[None]:
     """Fail if the block queries the connection's alias on another connection, even if it catches the refusal."""
-    call = _HandlerCall(connection)
+    _add_check(connection)
+    call = _HandlerCall(connection, check_statement)
     token = _current_call.set(call)
     try:
         yield
@@ -42,7 +44,9 @@ def only_connection(connection: BaseDatabaseWrapper) -> Iterator[None]:
 def _check_query(execute: Callable[..., object], sql: str, params: Any, many: bool, context: dict[str, Any]) -> object:
     call = _current_call.get()
     used = context["connection"]
-    if call and call.running and used is not call.connection and used.alias == call.connection.alias:
+    if call and call.running and used is call.connection:
+        call.check_statement(sql)
+    elif call and call.running and used.alias == call.connection.alias:
         call.refusal = RuntimeError(
             f"the handler used a second connection to the database {used.alias!r}, outside its transaction: "
             "call coroutines with async_to_sync instead of asyncio.run, and keep queries in the handler's thread"

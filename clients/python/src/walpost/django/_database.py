@@ -1,0 +1,104 @@
+"""A consumer's transactions on Django's connections."""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import copy_context
+from functools import partial
+from typing import Any
+
+from django.db import connections, transaction
+
+from walpost._database import FAILED, Database, Handler, Rows
+from walpost._errors import logger
+from walpost._event import Event
+from walpost.django._guard import checking_queries
+
+
+class AliasDatabase(Database):
+    """The calling thread's connection to one of Django's databases."""
+
+    def __init__(self, alias: str) -> None:
+        self._connection: Any = connections[alias]
+        self._checked_driver: object = None
+        self._is_read_committed = False
+        # The on_commit callbacks of the transaction's handlers, or None in a savepoint.
+        self._callbacks: list[Callable[[], object]] | None = None
+        self.upgrade_hint = (
+            f"add walpost.django.consumer to INSTALLED_APPS, and run manage.py migrate --database {alias}. "
+            "If that applies nothing, let your routers allow the app walpost_consumer there, and run "
+            f"manage.py sqlmigrate walpost_consumer 0001 --database {alias} | manage.py dbshell --database {alias}"
+        )
+
+    @contextmanager
+    def transaction(self) -> Iterator[None]:
+        is_outermost = not self._connection.in_atomic_block and self._connection.get_autocommit()
+        callbacks = self._callbacks = [] if is_outermost else None
+        with transaction.atomic(self._connection.alias):
+            if is_outermost:
+                self._set_isolation()
+            yield
+        for callback in callbacks or ():
+            try:
+                callback()
+            except Exception:
+                logger.exception("An on_commit callback failed. Its event is applied, and is not retried")
+
+    def query(self, sql: str, parameters: Sequence[Any] | None = None) -> Rows:
+        with self._connection.cursor() as cursor:
+            cursor.execute(sql, parameters)
+            return cursor.fetchall() if sql.lstrip().startswith(("select", "show")) else []
+
+    def is_reusable(self) -> bool:
+        driver = self._connection.connection
+        return driver is None or not driver.closed
+
+    def _set_isolation(self) -> None:
+        """Set the transaction's isolation level, unless the connection's default is right."""
+        if self._connection.connection is not self._checked_driver:
+            [(default,)] = self.query("show transaction_isolation")  # unlike a query, it leaves the level changeable
+            self._is_read_committed = default == "read committed"
+            self._checked_driver = self._connection.connection
+        if not self._is_read_committed:
+            self.query("set transaction isolation level read committed")
+
+    def _invoke(self, handler: Handler, event: Event) -> object:
+        connection = self._connection
+        with checking_queries(connection, self.check_statement):
+            result = handler(event)
+        if self._callbacks is not None:
+            # Django would drop the callbacks after one that fails. The context keeps the handler's trace.
+            self._callbacks += [partial(copy_context().run, callback) for _, callback, _ in connection.run_on_commit]
+            connection.run_on_commit.clear()
+        return result
+
+    def _get_status(self) -> int:
+        if self._connection.needs_rollback:
+            return FAILED
+        return int(self._connection.connection.info.transaction_status)
+
+
+class ConsumerDatabase(AliasDatabase):
+    """The connections of a thread that only the consumer uses."""
+
+    @contextmanager
+    def transaction(self) -> Iterator[None]:
+        self._enable_autocommit()
+        with super().transaction():
+            yield
+
+    def query_in_autocommit(self, sql: str, parameters: Sequence[object]) -> None:
+        self._enable_autocommit()
+        self.query(sql, parameters)
+
+    def _enable_autocommit(self) -> None:
+        if not self._connection.get_autocommit():  # with "AUTOCOMMIT": False, atomic() would not commit
+            self._connection.set_autocommit(True)
+
+    def _invoke(self, handler: Handler, event: Event) -> object:
+        """Also look after the handler's connections to other databases, as Django does after each request."""
+        try:
+            return super()._invoke(handler, event)
+        finally:
+            for other in connections.all(initialized_only=True):
+                if other is not self._connection and other.errors_occurred:
+                    other.close_if_unusable_or_obsolete()

@@ -1,0 +1,126 @@
+"""The consumer for a synchronous or an asynchronous engine."""
+
+import asyncio
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, closing, contextmanager
+from functools import partial
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, overload
+from uuid import UUID
+
+from sqlalchemy import Engine
+from sqlalchemy.orm import Session, sessionmaker
+from sqlalchemy.util import await_only, greenlet_spawn
+
+from walpost._consumer import BaseConsumer, Job, finish_all
+from walpost._database import Database
+from walpost._event import Event
+from walpost._repairs import ParkedEvent
+from walpost._settings import ConsumerOptions
+from walpost.sqlalchemy._database import SessionDatabase
+
+if TYPE_CHECKING:  # the module needs greenlet, and typing has defaults only from Python 3.13
+    import typing_extensions
+    from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession
+
+    S = typing_extensions.TypeVar("S", default=Session)
+else:
+    S = TypeVar("S")
+T = TypeVar("T")
+
+
+class Consumer(BaseConsumer[[Event, S]], Generic[S]):
+    """A consumer whose handlers take the event and the session. The database is an engine or a sessionmaker.
+
+    If that is asynchronous, the handlers are coroutine functions, and get an AsyncSession.
+    """
+
+    @overload
+    def __init__(
+        self: "Consumer[Session]", database: Engine | Callable[[], Session], **options: Unpack[ConsumerOptions]
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self: "Consumer[AsyncSession]",
+        database: "AsyncEngine | Callable[[], AsyncSession]",
+        **options: Unpack[ConsumerOptions],
+    ) -> None: ...
+
+    def __init__(self, database: Any, **options: Unpack[ConsumerOptions]) -> None:
+        super().__init__(**options)
+        if isinstance(database, Engine):
+            database = sessionmaker(database)
+        elif hasattr(database, "sync_engine"):
+            from sqlalchemy.ext.asyncio import async_sessionmaker
+
+            database = async_sessionmaker(database)
+        if not callable(database):
+            raise TypeError("a consumer must be able to reconnect: pass an engine or a sessionmaker")
+        self._may_be_async = not isinstance(database, sessionmaker) or not issubclass(database.class_, Session)
+        self._sessions: Callable[[], Any] = database
+
+    async def aparked_events(
+        self, *, reason: str | None = None, event_type: str | None = None, limit: int = 100
+    ) -> list[ParkedEvent]:
+        """Return the parked events, as parked_events does."""
+        return await self._await(partial(self.parked_events, reason=reason, event_type=event_type, limit=limit))
+
+    async def aretry_events(self, event_id: UUID | str | None = None, *, event_type: str | None = None) -> int:
+        """Make failed events due, as retry_events does."""
+        return await self._await(partial(self.retry_events, event_id, event_type=event_type))
+
+    async def askip_event(self, event_id: UUID | str, why: str) -> None:
+        """Give up a parked event, as skip_event does."""
+        await self._await(partial(self.skip_event, event_id, why))
+
+    async def _await(self, function: Callable[[], T]) -> T:
+        return await (greenlet_spawn(function) if self._is_async() else asyncio.to_thread(function))
+
+    def _create_own_session(self) -> Any:
+        """Create a session that is not the caller's, even if the sessions are scoped."""
+        return getattr(self._sessions, "session_factory", self._sessions)()
+
+    def _is_async(self) -> bool:
+        return hasattr(self._create_own_session(), "sync_session")
+
+    def _check(self) -> None:
+        session = self._create_own_session()
+        if not isinstance(getattr(session, "sync_session", session), Session):
+            raise ValueError(f"consumer {self.group} needs an engine, or a function that returns a session")
+        if isinstance(session, Session) and session.get_bind().dialect.is_async:
+            raise ValueError(f"consumer {self.group} has an asynchronous driver: pass its AsyncEngine")
+        super()._check()
+
+    def _connect(self) -> AbstractContextManager[Database]:
+        return _open(self._sessions)
+
+    def _borrow(self) -> AbstractContextManager[Database]:
+        return _open(self._create_own_session)
+
+    async def _serve(self, stop: threading.Event) -> None:
+        if not self._is_async():
+            return await super()._serve(stop)
+        sweep = asyncio.create_task(self._run_job(partial(self._sweep, stop)))
+        try:
+            await finish_all(map(self._run_job, self._start(stop)))
+        finally:
+            sweep.cancel()
+            await asyncio.wait([sweep])
+
+    async def _run_job(self, job: Job) -> None:
+        """Run a job in the event loop, where it awaits the database, and a thread of its own for all that blocks."""
+        loop = asyncio.get_running_loop()
+        thread = ThreadPoolExecutor(1, self.group)
+        try:
+            await greenlet_spawn(job, lambda *call: await_only(loop.run_in_executor(thread, *call)))
+        finally:
+            thread.shutdown(wait=False)
+
+
+@contextmanager
+def _open(create_session: Callable[[], Any]) -> Iterator[Database]:
+    session = create_session()
+    with closing(getattr(session, "sync_session", session)):
+        yield SessionDatabase(session)
