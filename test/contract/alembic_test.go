@@ -14,8 +14,8 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// TestAlembicRecipe creates walpost's tables in a revision, as docs/python.md describes. With that page's filter,
-// the next generated revision changes only the service's own tables.
+// TestAlembicRecipe creates walpost's tables in a revision, as docs/python.md describes. The next
+// generated revision changes only the service's own tables, although env.py has no filter.
 func TestAlembicRecipe(t *testing.T) {
 	tier.Long(t, tier.Clients)
 	t.Parallel()
@@ -48,13 +48,6 @@ func TestAlembicRecipe(t *testing.T) {
 	write("versions/1_walpost.py", "revision = '1'\ndown_revision = None\n"+python[0])
 	shell(`alembic upgrade head; walpost init --dsn "$DATABASE_URL"`)
 	testkit.Exec(t, dsn, "create table obsolete (id int)")
-	unfiltered := propose()
-	if !slices.Contains(unfiltered, "op.drop_table('processed_events'") {
-		t.Errorf("without the filter, got %q, want the consumer's tables dropped", unfiltered)
-	}
-
-	shell("rm migrations/versions/2_next.py")
-	write("env.py", strings.Replace(string(environment), "include_object = None  # FILTER", python[1], 1))
 	got := propose()
 	want := []string{"op.create_table('account'", "op.drop_table('obsolete'"}
 	if !slices.Equal(got, want) {

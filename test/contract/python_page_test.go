@@ -20,6 +20,15 @@ DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": opti
 INSTALLED_APPS += ["shop"]
 `
 
+// installedTest needs the parts of the distribution that are not Python modules.
+const installedTest = `
+from django.template.loader import get_template
+
+def test_installed(outbox_tester):
+    assert outbox_tester.emitted() == []
+    get_template("admin/walpost_consumer/skip.html")
+`
+
 // TestPythonPage builds the Django service of docs/python.md outside the checkout, and runs the page's test with the package
 // from Git, from an sdist and from a wheel. After three kills, the service must have one invoice for each order.
 func TestPythonPage(t *testing.T) {
@@ -63,6 +72,9 @@ func TestPythonPage(t *testing.T) {
 			t.Fatalf("after %s, the page's test has not run:\n%s", install, output)
 		}
 	}
+	// The installed package registers its fixture with pytest, and has the admin's template.
+	must.OK(t, os.WriteFile(filepath.Join(dir, "test_installed.py"), []byte(installedTest), 0o644))
+	shell("python -m pytest --ds mysite.settings test_installed.py")
 	shell("python manage.py migrate")
 	a.example.run = []string{filepath.Join(dir, "venv/bin/python"), filepath.Join(dir, "manage.py"), "serve"}
 	a.checkInvoicesAfterKills("shop_order", "shop_invoice")

@@ -32,7 +32,8 @@ func pythonExample(name string, args ...string) example {
 func TestPythonPackage(t *testing.T) {
 	tier.Long(t, tier.Clients)
 	t.Parallel()
-	testkit.DependOn(t, root, "clients/python", "docs")
+	testkit.NeedTool(t, "chromium")
+	testkit.DependOn(t, root, "clients/python", "docs", "test/compat/testdata")
 	pytest := pythonExample("pytest", "-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", filepath.Join(root, "clients/python/tests")).prepare(t)
 	env := append(pytest.env,
 		"DATABASE_URL="+asURL(t, testkit.Postgres(t, 0).NewDB(t)),

@@ -247,6 +247,8 @@ def test_a_fenced_consumer_stops(db: psycopg.Connection) -> None:
         wait_until(lambda: result.done() or column(db, "select id from effect"))
         with closing(confluent_kafka.Consumer({**KAFKA, **static, "group.id": topic})) as rival:
             rival.subscribe([topic])
+            # librdkafka can hang if a static member closes before it has seen its assignment.
+            wait_until(lambda: rival.poll(0.1) or rival.assignment())
             with pytest.raises(ConsumerStoppedError, match="fenced"):
                 result.result(60)
 

@@ -1,34 +1,66 @@
-"""Runs the services of docs/python.md that need no Django. TestPythonPage builds the one for Django."""
+"""Runs the services of the manual that need no Django. TestPythonPage builds the one for Django."""
 
 import re
 from pathlib import Path
 from typing import Any
 
+import confluent_kafka
 import psycopg
 import pytest
 import sqlalchemy
-from frameworks import URL, url_for
+from fastapi.testclient import TestClient
+from frameworks import URL, url_for, wait_until
 from sqlalchemy.ext.automap import automap_base
 from sqlalchemy.orm import Session
+from test_kafka import KAFKA, create_topic
 
 import walpost.psycopg
 import walpost.sqlalchemy
 
-PAGE = Path(__file__).parents[3] / "docs/python.md"
+DOCS = Path(__file__).parents[3] / "docs"
 
 
-@pytest.mark.parametrize("heading", ["SQLAlchemy", "psycopg"])
-def test_an_order_gets_its_invoice(db: psycopg.Connection, heading: str) -> None:
+def build_service(db: psycopg.Connection, page: str, heading: str, url: object, **names: str) -> dict[str, Any]:
+    """Run the section's first code block with other names, and return its globals."""
     db.execute("create table orders (id serial primary key, amount int)")
     db.execute("create table invoice (order_id text primary key, amount int)")
     engine = sqlalchemy.create_engine(url_for("psycopg"))
     base = automap_base()
     base.prepare(autoload_with=engine, reflection_options={"only": ["orders", "invoice"]})
-    service: dict[str, Any] = {"DATABASE_URL": URL, "engine": engine}
+    service: dict[str, Any] = {"DATABASE_URL": url, "engine": engine}
     service |= {"Order": base.classes.orders, "Invoice": base.classes.invoice}
-    exec(re.findall(rf"^## {heading}$.*?```python(.*?)```", PAGE.read_text("utf-8"), re.M | re.S)[0], service)
+    code = re.findall(rf"^## {heading}$.*?```python(.*?)```", (DOCS / page).read_text("utf-8"), re.M | re.S)[0]
+    for old, new in names.items():
+        code = code.replace(old, new)
+    exec(code, service)
+    return service
 
-    with Session(engine) as session:
+
+def test_fastapi_bills_an_order_and_retries_a_failure(db: psycopg.Connection) -> None:
+    topic = create_topic()
+    names = {"localhost:9092": KAFKA["bootstrap.servers"], "outbox.event.order": topic, '"billing"': f'"{topic}"'}
+    service = build_service(db, "python.md", "FastAPI", url_for("asyncpg").set(query={}), **names)
+    db.execute("alter table invoice add constraint bug check (false)")
+    with TestClient(service["app"]) as client:
+        client.post("/orders", json={"amount": 100}).raise_for_status()
+        [event] = walpost.psycopg.OutboxTester(db).emitted()
+        producer = confluent_kafka.Producer(KAFKA)
+        producer.produce(topic, event.value, event.aggregate_id, headers={"id": str(event.id), "type": event.type})
+        assert producer.flush(60) == 0
+        wait_until(lambda: client.get("/parked").json())
+        [parked] = client.get("/parked").json()
+        assert "bug" in parked["error"] and service["billing"].healthy
+        db.execute("alter table invoice drop constraint bug")
+        assert client.post(f"/parked/{parked['id']}/retry").json() == 1
+        wait_until(lambda: not client.get("/parked").json())
+    assert not service["billing"].healthy
+    assert db.execute("table invoice").fetchall() == [("1", 100)]
+
+
+@pytest.mark.parametrize(("page", "heading"), [("python.md", "SQLAlchemy"), ("reference/python.md", "psycopg")])
+def test_an_order_gets_its_invoice(db: psycopg.Connection, page: str, heading: str) -> None:
+    service = build_service(db, page, heading, URL)
+    with Session(service["engine"]) as session:
         if heading == "psycopg":
             service["place_order"](db, 100)
             tester = walpost.psycopg.OutboxTester(db)

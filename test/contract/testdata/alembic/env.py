@@ -1,4 +1,4 @@
-"""Alembic's environment for a service with one table. The test inserts the manual's filter."""
+"""Alembic's environment for a service with one table."""
 
 import os
 
@@ -10,15 +10,12 @@ Table("account", metadata, Column("id", Text, primary_key=True))
 # The service maps only some columns of the outbox.
 Table("outbox_events", metadata, Column("event_id", Uuid, primary_key=True))
 
-include_object = None  # FILTER
-
 url = make_url(os.environ["DATABASE_URL"]).set(drivername="postgresql+psycopg")
 with create_engine(url).connect() as connection:
     context.configure(
         connection=connection,
         target_metadata=metadata,
         include_schemas=True,
-        include_object=include_object,
     )
     with context.begin_transaction():
         context.run_migrations()
