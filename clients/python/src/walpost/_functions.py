@@ -1,5 +1,6 @@
 """The calls of the consumer's SQL functions, which hold all rules. See docs/reference/consumer-sql.md."""
 
+import sys
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import lru_cache
@@ -163,7 +164,7 @@ class Functions:
 
     def _select(self, columns: str, source: str, *arguments: object) -> Rows:
         """Select from a function or a view. The statement's first parameter is the consumer's name."""
-        sql = f"select {columns} from {self._prefix}{source}"
+        sql = sys.intern(f"select {columns} from {self._prefix}{source}")  # psycopg keeps its adapters for one object
         try:
             return self.database.query(sql, (self._settings.group, *arguments))
         except Exception as error:

@@ -36,7 +36,7 @@ def _register() -> Any:
     def add(kind: Callable[..., Any], name: str, text: str, *labels: str, **options: object) -> None:
         metrics[name] = kind(f"walpost_consumer_{name}", text, ["consumer", *labels], **options)
 
-    shared = {"multiprocess_mode": "livemostrecent"}  # all processes read the same tables
+    shared = {"multiprocess_mode": "liveall"}  # a series for each live process, of which the alerts take the largest
     add(Counter, "messages", "Events processed, by outcome.", "outcome")
     add(Counter, "attempts", "Runs of the handler: applied or failed.", "class")
     add(Counter, "lost_records", "Records that expired unread, or that the database has no bookmark for.")
@@ -47,7 +47,7 @@ def _register() -> Any:
     add(Gauge, "stale_events", "Events of the last day whose aggregate had passed their version.", **shared)
     add(Gauge, "missing_topics", "Topics of this instance that do not exist in Kafka.", **shared)
     add(Gauge, "lag_records", "Unfinished records in this instance's partitions.", multiprocess_mode="livesum")
-    add(Gauge, "blocked_seconds", "Longest time that a step has been running or failing.", multiprocess_mode="livemax")
+    add(Gauge, "blocked_seconds", "Longest time that a step has been running or failing.", **shared)
     return metrics
 
 

@@ -41,5 +41,7 @@ def handler_span(group: str, event: Event) -> AbstractContextManager[object]:
     }
     span = _tracer.start_span(f"process {event.topic}", parent, trace.SpanKind.CONSUMER, attributes)
     if not span.get_span_context().is_valid:  # without an SDK, the event's context is passed on unchanged
+        if not parent:
+            return nullcontext()
         span = trace.get_current_span(parent)
     return trace.use_span(span, end_on_exit=True)

@@ -46,6 +46,7 @@ class AliasDatabase(Database):
     def query(self, sql: str, parameters: Sequence[Any] | None = None) -> Rows:
         with self._connection.cursor() as cursor:
             cursor.execute(sql, parameters)
+            # The cursor's description would tell too, but psycopg builds it anew for each call.
             return cursor.fetchall() if sql.lstrip().startswith(("select", "show")) else []
 
     def is_reusable(self) -> bool:
