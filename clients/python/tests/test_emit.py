@@ -12,7 +12,7 @@ import pytest
 import sqlalchemy
 from asgiref.sync import async_to_sync
 from django.db import IntegrityError, transaction
-from frameworks import URL, Framework, column, url_for
+from frameworks import URL, Framework, column, create_async, url_for
 from opentelemetry import trace
 from psycopg.types.json import set_json_dumps
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
@@ -253,3 +253,18 @@ def test_aemit_with_sqlalchemy(db: psycopg.Connection, driver: str) -> None:
 
     asyncio.run(place())
     assert db.execute("select payload, headers from outbox_events").fetchall() == [(PLACED[3], {"a": "b"})]
+
+
+def test_the_hint_for_a_late_event_works_with_an_async_session(db: psycopg.Connection) -> None:
+    async def place() -> None:
+        async with AsyncSession(create_async("asyncpg")) as session:
+            session.add(effect := Effect(id="1"))
+            await session.commit()
+            await session.refresh(effect)
+            with pytest.raises(NoTransactionError, match=r"aemit\(await session.connection\(\)"):
+                await walpost.sqlalchemy.aemit(session, *PLACED)
+            await walpost.sqlalchemy.aemit(await session.connection(), *PLACED)
+            await session.commit()
+
+    asyncio.run(place())
+    assert column(db, "select aggregate_id from outbox_events") == ["1"]

@@ -131,6 +131,16 @@ def test_a_schema_outside_the_search_path(framework: Framework, db: psycopg.Conn
     assert column(db, 'select count(*) from "In box".processed_events, "In box".consumer_floors') == [2]
 
 
+def test_the_hint_creates_the_tables_in_the_consumers_schema(framework: Framework, empty: psycopg.Connection) -> None:
+    billing = framework.consumer(**BILLING, schema="In box")
+    event = walpost.Event.of("order", 1, "Placed", {})
+    with pytest.raises(walpost.ConsumerStoppedError) as stopped:
+        framework.tester().deliver(billing, event)
+    [schema] = re.findall(r"(?:schema=|WALPOST_SCHEMA = )'(.*?)'", str(stopped.value))
+    empty.execute(walpost.consumer_sql(schema))
+    assert framework.tester().deliver(billing, event) == "ignored"
+
+
 def test_the_tester_creates_the_tables(framework: Framework, db: psycopg.Connection) -> None:
     db.execute("drop schema public cascade; create schema public")
     framework.tester().create_tables()

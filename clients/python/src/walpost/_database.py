@@ -25,9 +25,11 @@ _ENDED = "the handler has ended its transaction, which only the consumer may do"
 class Database(ABC):
     """One worker's connection, through its framework."""
 
-    # What to run if the consumer's tables are missing or too old.
-    upgrade_hint: str
     _refused = False
+
+    @abstractmethod
+    def format_upgrade_hint(self, schema: str | None) -> str:
+        """Return what to run if the consumer's tables in that schema are missing or too old."""
 
     @abstractmethod
     def transaction(self) -> AbstractContextManager[object]:

@@ -79,7 +79,7 @@ class Functions:
             raise ConsumerStoppedError(
                 f"the consumer's tables are in the schema {' and '.join(schemas)}, but not in "
                 f"{self._settings.schema or 'the search path'}: set the consumer's schema, "
-                f"or {self.database.upgrade_hint}"
+                f"or {self.database.format_upgrade_hint(self._settings.schema)}"
             )
         raise self._outdated()
 
@@ -176,7 +176,8 @@ class Functions:
             raise
 
     def _outdated(self) -> ConsumerStoppedError:
-        return ConsumerStoppedError(f"the consumer's tables are missing or too old: {self.database.upgrade_hint}")
+        hint = self.database.format_upgrade_hint(self._settings.schema)
+        return ConsumerStoppedError(f"the consumer's tables are missing or too old: {hint}")
 
 
 def to_event(row: Sequence[Any], topic: str, value: bytes | None, headers: Headers) -> Event:

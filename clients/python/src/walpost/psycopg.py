@@ -80,8 +80,6 @@ def _get_encoder(connection: BaseConnection[Any]) -> Encoder:
 
 
 class _Database(Database):
-    upgrade_hint = "run connection.execute(walpost.consumer_sql()) as their owner, and commit"
-
     def __init__(self, connection: Connection[Any]) -> None:
         self._connection = connection
         self._cursor = connection.cursor(row_factory=tuple_row)
@@ -93,6 +91,10 @@ class _Database(Database):
                 return super().execute(query, *args, **kwargs)
 
         self._checked_cursor = CheckedCursor
+
+    def format_upgrade_hint(self, schema: str | None) -> str:
+        script = f"walpost.consumer_sql({f'{schema=}' if schema else ''})"
+        return f"run connection.execute({script}) as their owner, and commit"
 
     def transaction(self) -> AbstractContextManager[object]:
         return self._connection.transaction()

@@ -23,8 +23,12 @@ class AliasDatabase(Database):
         self._is_read_committed = False
         # The on_commit callbacks of the transaction's handlers, or None in a savepoint.
         self._callbacks: list[Callable[[], object]] | None = None
-        self.upgrade_hint = (
-            f"add walpost.django.consumer to INSTALLED_APPS, and run manage.py migrate --database {alias}. "
+
+    def format_upgrade_hint(self, schema: str | None) -> str:
+        alias = self._connection.alias
+        setting = f"set WALPOST_SCHEMA = {schema!r}, " if schema else ""
+        return (
+            f"{setting}add walpost.django.consumer to INSTALLED_APPS, and run manage.py migrate --database {alias}. "
             "If that applies nothing, let your routers allow the app walpost_consumer there, and run "
             f"manage.py sqlmigrate walpost_consumer 0001 --database {alias} | manage.py dbshell --database {alias}"
         )

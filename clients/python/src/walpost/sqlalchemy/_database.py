@@ -53,7 +53,6 @@ def _check_statement(cursor: object, sql: str, *others: Any) -> None:
 class SessionDatabase(Database):
     """A session that only the consumer uses. Handlers get the AsyncSession if it has one."""
 
-    upgrade_hint = "call walpost.alembic.create_consumer_tables() in a new revision, and run alembic upgrade head"
     _transaction: SessionTransaction
     _connection: Connection
 
@@ -61,6 +60,10 @@ class SessionDatabase(Database):
         self._handlers_session = session
         self._session = session if isinstance(session, Session) else session.sync_session
         self._options: dict[str, Any] | None = None
+
+    def format_upgrade_hint(self, schema: str | None) -> str:
+        call = f"walpost.alembic.create_consumer_tables({f'{schema=}' if schema else ''})"
+        return f"call {call} in a new revision, and run alembic upgrade head"
 
     @contextmanager
     def transaction(self) -> Iterator[None]:

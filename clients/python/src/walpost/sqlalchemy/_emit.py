@@ -96,7 +96,7 @@ def _refuse_late_event(session: Session, connection: Connection, aggregate_id: s
         raise NoTransactionError(
             f"the session has already committed its change of {aggregate_id!r}, so the event could be lost: call "
             "session.flush() and emit before session.commit(). If the event belongs to no change, call "
-            "emit(session.connection(), ...), and commit"
+            "emit(session.connection(), ...) or await aemit(await session.connection(), ...), and commit"
         )
 
 
