@@ -263,6 +263,25 @@ def test_an_awaited_task_that_was_cancelled_fails_only_its_event(db: psycopg.Con
     assert column(db, FAILED) == ["1"]
 
 
+def test_an_outage_in_a_task_group_parks_nothing(db: psycopg.Connection) -> None:
+    billing = walpost.sqlalchemy.Consumer(create_async("asyncpg"), **BILLING, outage_exceptions=[ConnectionError])
+
+    async def charge() -> None:
+        raise ConnectionError
+
+    @billing.on("Placed")
+    async def bill(*_: object) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(charge())
+
+    def consume() -> None:
+        with open_inbox(billing) as inbox, pytest.raises(ExceptionGroup):
+            receive(inbox, "1")
+
+    asyncio.run(sqlalchemy.util.greenlet_spawn(consume))
+    assert column(db, FAILED) == []
+
+
 @pytest.mark.parametrize("method", ["rollback", "close", "connection().commit", "connection().rollback"])
 def test_a_session_cannot_end_its_transaction(db: psycopg.Connection, method: str) -> None:
     billing = walpost.sqlalchemy.Consumer(sqlalchemy.create_engine(url_for("psycopg")), **BILLING)

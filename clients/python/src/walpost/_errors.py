@@ -16,13 +16,15 @@ class ConsumerStoppedError(Exception):
 
 
 def causes(error: BaseException) -> Iterator[BaseException]:
-    """Yield the error and then its causes, as a traceback shows them."""
+    """Yield the error and then its causes, as a traceback shows them. That includes the errors of a group."""
     seen = set()
-    cause: BaseException | None = error
-    while cause is not None and id(cause) not in seen:
-        seen.add(id(cause))
-        yield cause
-        cause = cause.__cause__ if cause.__suppress_context__ else cause.__context__
+    waiting: list[BaseException | None] = [error]
+    while waiting:
+        if (cause := waiting.pop()) is not None and id(cause) not in seen:
+            seen.add(id(cause))
+            yield cause
+            waiting += cause.exceptions if isinstance(cause, BaseExceptionGroup) else ()
+            waiting.append(cause.__cause__ if cause.__suppress_context__ else cause.__context__)
 
 
 def driver_error(error: BaseException) -> BaseException | None:
