@@ -63,7 +63,7 @@ class Database(ABC):
         """Fail if a handler has caught a statement's error that the driver's status does not show."""
 
     def clear(self) -> None:  # noqa: B027
-        """Forget the objects that the previous handler has loaded."""
+        """Forget the objects of a batch's previous handler, or fail the batch if its commit would need them."""
 
     def is_reusable(self) -> bool:
         """Report whether another transaction can follow a failed one."""

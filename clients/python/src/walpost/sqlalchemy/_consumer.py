@@ -2,9 +2,9 @@
 
 import asyncio
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, overload
 from uuid import UUID
@@ -82,6 +82,12 @@ class Consumer(BaseConsumer[[Event, S]], Generic[S]):
         """Create a session that is not the caller's, even if the sessions are scoped."""
         return getattr(self._sessions, "session_factory", self._sessions)()
 
+    def _create_handlers_session(self) -> Any:
+        """Create a session. If the sessions are scoped, it replaces the one of the reader's scope."""
+        if hasattr(self._sessions, "registry"):
+            self._sessions.registry.clear()
+        return self._sessions()
+
     def _is_async(self) -> bool:
         return hasattr(self._create_own_session(), "sync_session")
 
@@ -94,10 +100,10 @@ class Consumer(BaseConsumer[[Event, S]], Generic[S]):
         super()._check()
 
     def _connect(self) -> AbstractContextManager[Database]:
-        return _open(self._sessions)
+        return nullcontext(SessionDatabase(self._create_handlers_session))
 
     def _borrow(self) -> AbstractContextManager[Database]:
-        return _open(self._create_own_session)
+        return nullcontext(SessionDatabase(self._create_own_session))
 
     async def _serve(self, stop: threading.Event) -> None:
         if not self._is_async():
@@ -117,10 +123,3 @@ class Consumer(BaseConsumer[[Event, S]], Generic[S]):
             await greenlet_spawn(job, lambda *call: await_only(loop.run_in_executor(thread, *call)))
         finally:
             thread.shutdown(wait=False)
-
-
-@contextmanager
-def _open(create_session: Callable[[], Any]) -> Iterator[Database]:
-    session = create_session()
-    with closing(getattr(session, "sync_session", session)):
-        yield SessionDatabase(session)

@@ -2,7 +2,7 @@
 
 import asyncio
 import inspect
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
@@ -51,14 +51,15 @@ def _check_statement(cursor: object, sql: str, *others: Any) -> None:
 
 
 class SessionDatabase(Database):
-    """A session that only the consumer uses. Handlers get the AsyncSession if it has one."""
+    """A new session for each transaction, so that no handler inherits another's objects, hooks or info."""
 
+    _handlers_session: "Session | AsyncSession"
+    _session: Session
     _transaction: SessionTransaction
     _connection: Connection
 
-    def __init__(self, session: "Session | AsyncSession") -> None:
-        self._handlers_session = session
-        self._session = session if isinstance(session, Session) else session.sync_session
+    def __init__(self, create_session: Callable[[], "Session | AsyncSession"]) -> None:
+        self._create_session = create_session
         self._options: dict[str, Any] | None = None
 
     def format_upgrade_hint(self, schema: str | None) -> str:
@@ -69,31 +70,35 @@ class SessionDatabase(Database):
     def transaction(self) -> Iterator[None]:
         if self._options is None:
             self._options = self._choose_options()
-        try:
-            with self._session.begin() as self._transaction:
-                self._connection = self._session.connection(execution_options=self._options)
-                yield
-        finally:
-            self.clear()  # with expire_on_commit=False, the next handler could get outdated objects
+        with self._open_session() as session, session.begin() as self._transaction:
+            self._connection = session.connection(execution_options=self._options)
+            yield
 
     def query(self, sql: str, parameters: Sequence[object] | None = None) -> Rows:
         return execute(self._connection, sql, parameters)
 
     def query_in_autocommit(self, sql: str, parameters: Sequence[object]) -> None:
-        with self._session.begin():
-            execute(self._session.connection(execution_options={"isolation_level": "AUTOCOMMIT"}), sql, parameters)
+        with self._open_session() as session, session.begin():
+            execute(session.connection(execution_options={"isolation_level": "AUTOCOMMIT"}), sql, parameters)
 
     def probe(self) -> None:
         if self._connection.dialect.driver == "asyncpg":
             await_only(self._get_driver().execute("select"))
 
     def clear(self) -> None:
+        if self._session.dispatch.before_commit:
+            raise RuntimeError("the session's before_commit hook would miss the objects of earlier handlers")
         self._session.expunge_all()
+
+    def _open_session(self) -> Session:
+        session = self._handlers_session = self._create_session()
+        self._session = session if isinstance(session, Session) else session.sync_session
+        return self._session
 
     def _choose_options(self) -> dict[str, Any]:
         """Return the options of each transaction. They set the isolation level only if the default is another."""
-        with self._session.begin():
-            connection = self._session.connection()
+        with self._open_session() as session, session.begin():
+            connection = session.connection()
             [(level,)] = execute(connection, "show transaction_isolation")
             is_right = level == "read committed" and not is_autocommit(connection)
         return {} if is_right else {"isolation_level": "READ COMMITTED"}
@@ -108,7 +113,8 @@ class SessionDatabase(Database):
             result = handler(event, self._handlers_session)
             if self._handlers_session is not session and inspect.isawaitable(result):
                 result = await_only(_await_handler(result))
-            session.flush()
+            if not session.dispatch.before_commit:  # the commit flushes after that hook has seen the objects
+                session.flush()
         finally:
             del vars(session)["commit"], vars(connection)["commit"], _handling[connection]
         return result
@@ -132,7 +138,7 @@ class TestDatabase(SessionDatabase):
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
-        session = self._session
+        session = self._open_session()
         with session.begin_nested() if session.in_transaction() else session.begin() as self._transaction:
             self._connection = session.connection()
             yield

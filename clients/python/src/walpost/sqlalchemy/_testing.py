@@ -18,7 +18,7 @@ if TYPE_CHECKING:  # the module needs greenlet
 class _Tester(BaseTester):
     def __init__(self, session: "Session | AsyncSession", table: str) -> None:
         super().__init__(table)
-        self._database = TestDatabase(session)
+        self._database = TestDatabase(lambda: session)
         self._is_async = not isinstance(session, Session)
 
     def deliver(self, consumer: BaseConsumer[...], event: Event) -> str:
