@@ -23,7 +23,7 @@ DOCS = Path(__file__).parents[3] / "docs"
 def build_service(db: psycopg.Connection, page: str, heading: str, url: object, **names: str) -> dict[str, Any]:
     """Run the section's first code block with other names, and return its globals."""
     db.execute("create table orders (id serial primary key, amount int)")
-    db.execute("create table invoice (order_id text primary key, amount int)")
+    db.execute("create table invoice (order_id int primary key, amount int)")
     engine = sqlalchemy.create_engine(url_for("psycopg"))
     base = automap_base()
     base.prepare(autoload_with=engine, reflection_options={"only": ["orders", "invoice"]})
@@ -54,7 +54,7 @@ def test_fastapi_bills_an_order_and_retries_a_failure(db: psycopg.Connection) ->
         assert client.post(f"/parked/{parked['id']}/retry").json() == 1
         wait_until(lambda: not client.get("/parked").json())
     assert not service["billing"].healthy
-    assert db.execute("table invoice").fetchall() == [("1", 100)]
+    assert db.execute("table invoice").fetchall() == [(1, 100)]
 
 
 @pytest.mark.parametrize(("page", "heading"), [("python.md", "SQLAlchemy"), ("reference/python.md", "psycopg")])
@@ -68,4 +68,4 @@ def test_an_order_gets_its_invoice(db: psycopg.Connection, page: str, heading: s
             service["place_order"](100)
             tester = walpost.sqlalchemy.OutboxTester(session)
         assert tester.deliver(service["billing"], *tester.emitted()) == "apply"
-    assert db.execute("table invoice").fetchall() == [("1", 100)]
+    assert db.execute("table invoice").fetchall() == [(1, 100)]
