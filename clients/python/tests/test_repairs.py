@@ -57,3 +57,15 @@ def test_repairs_can_be_awaited(db: psycopg.Connection, driver: str) -> None:
 
     asyncio.run(repair())
     assert faulty.parked_events() == []
+
+
+def test_errors_keep_the_servers_hint(framework: Framework, db: psycopg.Connection) -> None:
+    billing = framework.consumer(**BILLING)
+    fail = "do $$ begin raise 'no credit' using hint = 'Raise the limit.'; end $$"
+    billing.on("Placed")(lambda event, *handle: framework.execute(fail, *handle))
+    with open_inbox(billing) as inbox:
+        receive(inbox, "1")
+        db.execute("update consumer_starts set began_late = true")
+        with pytest.raises(walpost.ConsumerStoppedError, match="from_beginning"):
+            receive(inbox, "2", aggregate_version=1)
+    assert "Raise the limit." in billing.parked_events()[0].error

@@ -27,9 +27,15 @@ def causes(error: BaseException) -> Iterator[BaseException]:
             waiting.append(cause.__cause__ if cause.__suppress_context__ else cause.__context__)
 
 
+def _is_from_driver(error: BaseException | None) -> bool:
+    return hasattr(error, "sqlstate") or hasattr(error, "pgcode")
+
+
 def driver_error(error: BaseException) -> BaseException | None:
     """Return the outermost error of a database driver among the causes."""
-    return next((cause for cause in causes(error) if hasattr(cause, "sqlstate") or hasattr(cause, "pgcode")), None)
+    found = next(filter(_is_from_driver, causes(error)), None)
+    # SQLAlchemy's copy of an error of asyncpg lacks the detail and the hint.
+    return found.__cause__ if found is not None and _is_from_driver(found.__cause__) else found
 
 
 def sqlstate(error: BaseException) -> str:
@@ -45,5 +51,5 @@ def server_message(error: BaseException) -> str:
 
 def describe(error: BaseException) -> str:
     """Return the error's type and message. For a database's error, that omits the framework's copy of the statement."""
-    wraps_driver = error.__cause__ is not None and error.__cause__ is driver_error(error)
-    return "".join(traceback.format_exception_only(error.__cause__ if wraps_driver else error)).strip()
+    shown = driver_error(error) if _is_from_driver(error.__cause__) else error
+    return "".join(traceback.format_exception_only(shown)).strip()
