@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/failpoint"
 	"github.com/walpost/walpost/internal/relay/backfill"
+	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -104,10 +105,14 @@ func (t *term) start(ctx context.Context, from origin) error {
 	if err := t.includePeers(ctx, plan, peers, from); err != nil {
 		return err
 	}
+	if t.opt.Placement != nil && len(plan.Admitted(plan.Offsets)) > 0 {
+		t.opt.Placement.NoteWritten()
+	}
 	for p := range plan.Offsets {
 		t.checkpointer.NoteTopic(p.Topic)
 	}
-	if plan.Exact {
+	// A slot that no relay has parked may have passed events with records, which only the scan shows (I13).
+	if plan.Exact && (!plan.SlotAhead || len(plan.Offsets) == 0 || continuity.IsParkedAfter(stored.Position(), h.LSN)) {
 		t.checkpointer.ExpectExact()
 	}
 
@@ -156,7 +161,8 @@ func (t *term) beginsAtExactOffsets(taken progress.Taken, facts scanFacts, scan 
 
 // register is called by the sink before it first writes to partitions.
 func (t *term) register(ctx context.Context, offsets map[sink.Partition]int64) error {
-	if t.opt.Placement != nil {
+	if t.opt.Placement != nil && len(offsets) > 0 {
+		t.opt.Placement.NoteWritten()
 		ends := make(map[sink.Partition]int64)
 		for p, end := range offsets {
 			if end > 0 {

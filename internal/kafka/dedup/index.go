@@ -27,6 +27,9 @@ type Index struct {
 	// doubled has the keys of which two sessions have written equal records. Such a key can have more copies than events.
 	doubled map[keyHash]bool
 	seed    maphash.Seed
+
+	recurring bool // see HasRecurringEvents
+	idsInKeys bool // see HasIDsInKeys
 }
 
 // NewIndex returns an empty Index.
@@ -63,6 +66,13 @@ func (x *Index) Len() int {
 	}
 	return x.copies
 }
+
+// HasRecurringEvents reports whether one of this installation's sessions has written two equal records. A session writes
+// no event twice, so the application reuses ids. It is false for a nil Index.
+func (x *Index) HasRecurringEvents() bool { return x != nil && x.recurring }
+
+// HasIDsInKeys reports whether some record's key has the value of its event id. It is false for a nil Index.
+func (x *Index) HasIDsInKeys() bool { return x != nil && x.idsInKeys }
 
 // DigestOf returns the digest under which the index has the copies of c, if it has any.
 func (x *Index) DigestOf(h *Hasher, c Content) Digest {

@@ -31,7 +31,6 @@ type Writer struct {
 	polls      bool
 	reuse      sink.Reuse
 	census     *Census
-	unasked    *unaskedFilter
 	inFlight   *atomic.Pointer[release]
 
 	on atomic.Bool
@@ -60,10 +59,7 @@ func (w *Writer) Drain() {
 // Keep stores the events that the sink quarantines: new ones, and those of the release in flight that Kafka has
 // refused again. The events of one key are stored in commit order.
 func (w *Writer) Keep(ctx context.Context, events []sink.Quarantined) error {
-	events = slices.Clone(w.unasked.filter(events))
-	if len(events) == 0 {
-		return nil
-	}
+	events = slices.Clone(events)
 	slices.SortStableFunc(events, func(a, b sink.Quarantined) int { return positionOf(a.Record).Compare(positionOf(b.Record)) })
 	b := &batch{release: w.inFlight.Load(), order: w.snapshot(), entries: make([]checkpoint.Quarantined, 0, len(events))}
 	for i := range events {
@@ -135,7 +131,7 @@ func (w *Writer) addEntry(b *batch, e *sink.Quarantined) {
 			entry.Committed = w.tracker.CommitTime(e.Tag.Tx)
 			b.order.place(&entry, positionOf(e.Record))
 		}
-		if !w.reuse.Affects(e.Tag) {
+		if !w.reuse.Affects(e.Record) {
 			entry.There = w.findOpen(b, &entry, e)
 		} else if w.isFromTable(e.Record) { // the store would take equal events without a position for one
 			entry.Ordinal = stored.UnplacedOrdinal(e.Tag.Commit, e.Tag.Ordinal)
