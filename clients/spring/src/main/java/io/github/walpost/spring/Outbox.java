@@ -8,6 +8,8 @@ import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
 import java.util.WeakHashMap;
+import java.util.function.Supplier;
+import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -16,7 +18,7 @@ import org.springframework.util.function.SingletonSupplier;
 import tools.jackson.databind.json.JsonMapper;
 
 /** Writes events to the outbox table, in the caller's transaction. */
-public class Outbox {
+public class Outbox implements SmartInitializingSingleton {
     /** Identifies an event object without keeping its payload in memory. */
     private record Identity(UUID id, int object) {
         Identity(OutboxEvent event) {
@@ -24,21 +26,25 @@ public class Outbox {
         }
     }
 
-    private final Database database;
-    private final TransactionTemplate transaction;
+    /** The database is looked up late, because an entity listener gets this bean before JPA's transaction manager exists. */
+    private final SingletonSupplier<Database> database;
     private final SingletonSupplier<OutboxTable> table;
     private final JsonMapper json;
     private final Tracing tracing;
     /** The events that each transaction has written. The key is the holder of its connection, which Spring creates for each transaction. */
     private final Map<Object, Set<Identity>> written = Collections.synchronizedMap(new WeakHashMap<>());
 
-    Outbox(Database database, String table, JsonMapper json, Tracing tracing) {
-        this.database = database;
-        this.transaction = new TransactionTemplate(database.manager());
-        this.transaction.setPropagationBehavior(TransactionTemplate.PROPAGATION_MANDATORY);
-        this.table = SingletonSupplier.of(() -> OutboxTable.inspect(database.jdbc(), table));
+    Outbox(Supplier<Database> database, String table, JsonMapper json, Tracing tracing) {
+        this.database = SingletonSupplier.of(database);
+        this.table = SingletonSupplier.of(() -> OutboxTable.inspect(this.database.obtain().jdbc(), table));
         this.json = json;
         this.tracing = tracing;
+    }
+
+    /** Fails the application's start if the settings name no database. */
+    @Override
+    public void afterSingletonsInstantiated() {
+        database.obtain();
     }
 
     /** Writes an event without a version, as {@link #emit(OutboxEvent)} does. */
@@ -64,10 +70,13 @@ public class Outbox {
         if (!TransactionSynchronizationManager.isSynchronizationActive() || isInAfterCommit()) {
             throw new IllegalTransactionStateException("emit needs an open transaction. Call it in the @Transactional method that changes the aggregate");
         }
+        Jpa jpa = database.obtain().jpa();
+        TransactionTemplate transaction = new TransactionTemplate(database.obtain().manager());
+        transaction.setPropagationBehavior(TransactionTemplate.PROPAGATION_MANDATORY);
         transaction.executeWithoutResult(status -> {
             // Both branches lock the aggregate's row before its event is inserted.
-            if (database.jpa() != null && database.jpa().isInCallback()) {
-                database.jpa().sendBatchedStatements();
+            if (jpa != null && jpa.isInCallback()) {
+                jpa.sendBatchedStatements();
             } else {
                 status.flush();
             }
@@ -79,7 +88,7 @@ public class Outbox {
     private void insert(List<OutboxEvent> events) {
         OutboxTable target = table();
         Map<String, String> trace = tracing.currentFields();
-        Set<Identity> earlier = written.computeIfAbsent(TransactionSynchronizationManager.getResource(database.dataSource()), key -> new HashSet<>());
+        Set<Identity> earlier = written.computeIfAbsent(TransactionSynchronizationManager.getResource(database.obtain().dataSource()), key -> new HashSet<>());
         List<Object[]> rows = new ArrayList<>();
         for (OutboxEvent event : events) {
             Object[] row = target.toRow(event, event.encodePayload(json), trace);

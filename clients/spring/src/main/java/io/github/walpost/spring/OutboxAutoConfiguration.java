@@ -25,7 +25,7 @@ public final class OutboxAutoConfiguration {
     @DependsOnDatabaseInitialization
     Outbox walpostOutbox(BeanFactory beans, WalpostProperties properties, JsonMapper json) {
         WalpostProperties.Writer settings = properties.outbox();
-        return new Outbox(Database.find(beans, settings.dataSource(), settings.transactionManager()), settings.table(), json, new Tracing(beans));
+        return new Outbox(() -> Database.find(beans, settings.dataSource(), settings.transactionManager()), settings.table(), json, new Tracing(beans));
     }
 
     @Bean

@@ -6,6 +6,7 @@ import static io.github.walpost.spring.TestService.select;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import jakarta.persistence.Entity;
+import jakarta.persistence.EntityListeners;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.Id;
@@ -96,6 +97,36 @@ class EntityIT {
                     "PrePersist []", "PostPersist [0]", "PostLoad [0]", "PreUpdate [0]", "PostUpdate [100]",
                     "PostLoad [100]", "PreRemove [100]", "PostRemove []", "Closed");
         });
+    }
+
+    @Entity
+    @Table(name = "parcel")
+    @EntityListeners(ParcelEvents.class)
+    static class Parcel {
+        @Id
+        String id = "1";
+    }
+
+    /** Hibernate creates this listener while it starts, which is before the transaction manager exists. */
+    record ParcelEvents(Outbox outbox) {
+        @PostPersist
+        void emitSent(Parcel parcel) {
+            outbox.emit("parcel", parcel.id, "Sent", 0);
+        }
+    }
+
+    @Test
+    void anEntityListenerMayInjectTheOutbox() {
+        TestService.withJpa().withPropertyValues("test.entity=" + Parcel.class.getName()).run(context -> {
+            inTransaction(context, () -> context.getBean(EntityManager.class).persist(new Parcel()));
+            assertThat(select(context, "select event_type from outbox_events")).containsExactly("Sent");
+        });
+    }
+
+    @Test
+    void anUnknownTransactionManagerFailsTheStartOfAWriter() {
+        TestService.withJdbc().withPropertyValues("walpost.outbox.transaction-manager=missing").withBean(ParcelEvents.class)
+                .run(context -> assertThat(context).getFailure().hasMessageContaining("'missing'"));
     }
 
     @Entity
