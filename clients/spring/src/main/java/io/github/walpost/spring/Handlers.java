@@ -41,7 +41,11 @@ final class Handlers {
     /** A listener method, and the source of each of its arguments. */
     record Handler(Object bean, Method method, List<Function<OutboxMessage, @Nullable Object>> arguments) {
         void call(OutboxMessage message) {
-            ReflectionUtils.invokeMethod(method, bean, arguments.stream().map(argument -> argument.apply(message)).toArray());
+            try {
+                ReflectionUtils.invokeMethod(method, bean, arguments.stream().map(argument -> argument.apply(message)).toArray());
+            } finally {
+                Thread.interrupted(); // the status would fail the next listener, and each call of the Kafka client
+            }
         }
     }
 

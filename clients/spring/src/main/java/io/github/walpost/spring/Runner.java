@@ -217,7 +217,7 @@ final class Runner {
         try {
             stopping.await(1, TimeUnit.SECONDS);
         } catch (InterruptedException e) {
-            Thread.currentThread().interrupt();
+            // The status stays cleared, or each poll would fail at once. A stop does not interrupt.
         }
     }
 

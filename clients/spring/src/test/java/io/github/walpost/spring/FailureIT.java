@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.beans.factory.annotation.Autowired;
@@ -116,6 +117,31 @@ class FailureIT {
             assertThat(Collections.frequency(calls, "slow")).isEqualTo(2 + inBatch);
             assertThat(Collections.frequency(calls, "commits and goes on")).isEqualTo(1 + inBatch);
             assertThat(Collections.frequency(calls, "fails after commit")).isEqualTo(1 + inBatch);
+        });
+    }
+
+    /** Does what a common handler of InterruptedException and ExecutionException does. */
+    static class Interrupting {
+        @OutboxListener("OrderPlaced")
+        void handle(OutboxMessage event) {
+            if (event.aggregateId().equals("interrupts")) {
+                Thread.currentThread().interrupt();
+                throw new IllegalStateException();
+            }
+            Assert.state(!Thread.currentThread().isInterrupted(), "interrupted");
+        }
+    }
+
+    @Test
+    void anInterruptAffectsNeitherTheNextEventNorTheNextPoll() throws Exception {
+        TestTopic topic = TestTopic.create(1);
+        topic.send(TestService.placed("interrupts"), TestService.placed("same poll"));
+        TestService.withJdbc().withPropertyValues(topic.consumer()).withBean(Interrupting.class).run(context -> {
+            context.getBean(OutboxConsumers.class).start();
+            awaitRows(context, "select next_offset from consumer_starts", "2");
+            assertThat(select(context, "select aggregate_id from parked_events")).containsExactly("interrupts");
+            topic.send(TestService.placed("next poll"));
+            awaitRows(context, "select next_offset from consumer_starts", "3");
         });
     }
 }
