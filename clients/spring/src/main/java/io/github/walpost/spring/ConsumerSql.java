@@ -33,7 +33,7 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
 
     private static final String OUTDATED = "The consumer's tables are missing or too old. Run walpost/consumer.sql from the starter's jar: add "
             + "classpath:walpost/flyway/consumer to spring.flyway.locations, or include walpost/liquibase/consumer.yaml in the Liquibase changelog";
-    private static final Set<String> OUTDATED_STATES = Set.of("42883", "42P01", "42703", "3F000");
+    private static final Set<String> OUTDATED_STATES = Set.of("42883", "42P01", "42703", "42704", "3F000");
     private static final Set<String> FAULT_STATES = Set.of("22023", "WP002");
     private static final String RECORD = "?, ?, ?, ?, ?, ?, ?, to_timestamp(nullif(?, -1) / 1000.0), ?, ?";
     /** The columns of an event whose record the caller has. */
@@ -75,7 +75,12 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
         String place = settings.schema() == null ? "on the search path" : "in the schema " + settings.schema();
         throw new Fault(others.isEmpty() ? OUTDATED : "The consumer's tables of version " + VERSION + " are not " + place + ", but the schema "
                 + String.join(", ", others) + " has walpost's tables. To use those, set walpost.consumers." + key + ".schema=" + others.get(0)
-                + ". Otherwise run walpost/consumer.sql from the starter's jar; Liquibase needs the schema in its property walpost.schema", null);
+                + ". In either case, run walpost/consumer.sql from the starter's jar" + explainSchema("SCHEMA"), null);
+    }
+
+    private static String explainSchema(String schema) {
+        return ". Flyway takes the schema from the consumer's settings, Liquibase from spring.liquibase.parameters.walpost.schema=" + schema
+                + ", and psql from set walpost.schema = '" + schema + "'";
     }
 
     /** Opens a partition, unless another transaction keeps its bookmark locked. */
@@ -152,8 +157,8 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
         } catch (DataAccessException e) {
             if (e.getCause() instanceof SQLException cause && cause.getSQLState() != null) {
                 if (OUTDATED_STATES.contains(cause.getSQLState())) {
-                    throw new Fault(Fault.describe(e) + "\n  " + OUTDATED + ". If the search path changes with the tenant, set walpost.consumers."
-                            + key + ".schema to the tables' schema first", e);
+                    throw new Fault(Fault.describe(e) + "\n  " + OUTDATED + (settings.schema() != null ? explainSchema(settings.schema())
+                            : ". If the search path changes with the tenant, set walpost.consumers." + key + ".schema to the tables' schema first"), e);
                 }
                 if (FAULT_STATES.contains(cause.getSQLState())) {
                     throw new Fault(withProperties(Fault.describe(e)), e);

@@ -105,4 +105,16 @@ class MigrationIT {
         application.withPropertyValues("walpost.consumers.billing.schema=" + schema, "spring.liquibase.parameters.walpost.schema=" + schema)
                 .run(context -> assertDeliversInto(context, schema));
     }
+
+    @Test
+    void theErrorNamesTheParameterThatLiquibaseNeedsForExistingTables() {
+        String url = TestService.createSchema();
+        String schema = TestService.connect(url).queryForObject("select current_schema", String.class);
+        String parameter = "spring.liquibase.parameters.walpost.schema=" + schema;
+        ApplicationContextRunner application = withConsumer().withPropertyValues("spring.flyway.enabled=false", "spring.liquibase.enabled=true",
+                "spring.liquibase.change-log=classpath:db/changelog.yaml", "spring.liquibase.url=" + url, "walpost.consumers.billing.schema=" + schema);
+        application.run(context -> assertThatException().isThrownBy(() -> context.getBean(OutboxTester.class).deliver(placed("1")))
+                .withMessageContaining(parameter));
+        application.withPropertyValues(parameter).run(context -> assertDeliversInto(context, schema));
+    }
 }
