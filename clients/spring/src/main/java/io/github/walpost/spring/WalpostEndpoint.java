@@ -7,15 +7,15 @@ import java.util.Objects;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.UUID;
-import java.util.function.Function;
+import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 import org.springframework.boot.actuate.endpoint.Access;
-import org.springframework.boot.actuate.endpoint.InvalidEndpointRequestException;
 import org.springframework.boot.actuate.endpoint.annotation.DeleteOperation;
 import org.springframework.boot.actuate.endpoint.annotation.Endpoint;
 import org.springframework.boot.actuate.endpoint.annotation.ReadOperation;
 import org.springframework.boot.actuate.endpoint.annotation.Selector;
 import org.springframework.boot.actuate.endpoint.annotation.WriteOperation;
+import org.springframework.boot.actuate.endpoint.web.WebEndpointResponse;
 import org.springframework.dao.DataAccessException;
 
 /** The Actuator endpoint for the consumers' {@link ParkedEvents}. Nobody has access to it by default. */
@@ -33,41 +33,43 @@ public class WalpostEndpoint {
 
     /** Returns the parked events by consumer. */
     @ReadOperation
-    public Map<String, List<ParkedEvents.Event>> list(@Nullable Integer limit) {
-        Map<String, List<ParkedEvents.Event>> events = new TreeMap<>();
-        for (String consumer : consumers.statuses().keySet()) {
-            events.put(consumer, call(consumer, parked -> parked.list(Objects.requireNonNullElse(limit, DEFAULT_LIMIT))));
-        }
-        return events;
+    public WebEndpointResponse<Map<String, ?>> list(@Nullable Integer limit) {
+        return respond(() -> {
+            Map<String, List<ParkedEvents.Event>> events = new TreeMap<>();
+            for (String consumer : consumers.statuses().keySet()) {
+                events.put(consumer, consumers.parkedEvents(consumer).list(Objects.requireNonNullElse(limit, DEFAULT_LIMIT)));
+            }
+            return events;
+        });
     }
 
     @WriteOperation
-    public Map<String, Long> retryAll(@Selector String consumer) {
-        return Map.of("due", call(consumer, ParkedEvents::retryAll));
+    public WebEndpointResponse<Map<String, ?>> retryAll(@Selector String consumer) {
+        return respond(() -> Map.of("due", consumers.parkedEvents(consumer).retryAll()));
     }
 
     @WriteOperation
-    public Map<String, Long> retry(@Selector String consumer, @Selector UUID id) {
-        return Map.of("due", call(consumer, parked -> parked.retry(id) ? 1L : 0L));
+    public WebEndpointResponse<Map<String, ?>> retry(@Selector String consumer, @Selector UUID id) {
+        return respond(() -> Map.of("due", consumers.parkedEvents(consumer).retry(id) ? 1L : 0L));
     }
 
     @DeleteOperation
-    public Map<String, UUID> skip(@Selector String consumer, @Selector UUID id, String why) {
-        return call(consumer, parked -> {
-            parked.skip(id, why);
+    public WebEndpointResponse<Map<String, ?>> skip(@Selector String consumer, @Selector UUID id, String why) {
+        return respond(() -> {
+            consumers.parkedEvents(consumer).skip(id, why);
             return Map.of("skipped", id);
         });
     }
 
-    /** Runs an operation, and reports the caller's mistakes as an invalid request. */
-    private <T> T call(String consumer, Function<ParkedEvents, T> operation) {
+    /** Runs an operation, and explains the caller's mistakes in the body. By default, Spring Boot hides an exception's message. */
+    private static WebEndpointResponse<Map<String, ?>> respond(Supplier<Map<String, ?>> operation) {
         try {
-            return operation.apply(consumers.parkedEvents(consumer));
+            return new WebEndpointResponse<>(operation.get());
         } catch (IllegalArgumentException | IllegalStateException e) {
-            throw new InvalidEndpointRequestException(e.getMessage(), e.getMessage(), e);
+            return new WebEndpointResponse<>(Map.of("error", e.getMessage()), WebEndpointResponse.STATUS_BAD_REQUEST);
         } catch (DataAccessException e) {
             if (e.getCause() instanceof SQLException cause && REFUSALS.contains(String.valueOf(cause.getSQLState()))) {
-                throw new InvalidEndpointRequestException(Fault.describe(e), Fault.describe(e), e);
+                return new WebEndpointResponse<>(Map.of("error", Fault.describe(e)), WebEndpointResponse.STATUS_BAD_REQUEST);
             }
             throw e;
         }

@@ -5,7 +5,6 @@ import static io.github.walpost.spring.TestService.awaitRows;
 import static io.github.walpost.spring.TestService.placed;
 import static io.github.walpost.spring.TestService.select;
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.assertj.core.api.Assertions.tuple;
 import static org.awaitility.Awaitility.await;
 
@@ -14,12 +13,13 @@ import io.micrometer.prometheusmetrics.PrometheusMeterRegistry;
 import java.net.ConnectException;
 import java.sql.Connection;
 import java.util.List;
+import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.assertj.core.api.InstanceOfAssertFactories;
 import org.junit.jupiter.api.Test;
-import org.springframework.boot.actuate.endpoint.InvalidEndpointRequestException;
 import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.boot.health.contributor.Status;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
@@ -96,19 +96,22 @@ class OperationsIT {
         application.withPropertyValues("management.endpoint.walpost.access=UNRESTRICTED").run(context -> {
             WalpostEndpoint endpoint = context.getBean(WalpostEndpoint.class);
             awaitRows(context, "select next_offset from consumer_starts", "4");
-            assertThat(endpoint.list(null).get("billing")).extracting(ParkedEvents.Event::id, ParkedEvents.Event::reason).containsExactly(
-                    tuple(events.get(0).id(), "failed"), tuple(events.get(2).id(), "failed"), tuple(events.get(3).id(), "failed"),
-                    tuple(events.get(1).id(), "held"));
-            assertThat(endpoint.list(1).get("billing")).singleElement().satisfies(event -> assertThat(event.error()).contains("broken"));
-            for (Runnable mistake : List.<Runnable>of(() -> endpoint.retryAll("shipping"), () -> endpoint.retry("billing", UUID.randomUUID()),
-                    () -> endpoint.skip("billing", events.get(1).id(), "not the next"), () -> endpoint.skip("billing", events.get(0).id(), " "))) {
-                assertThatExceptionOfType(InvalidEndpointRequestException.class).isThrownBy(mistake::run);
+            var asEvents = InstanceOfAssertFactories.list(ParkedEvents.Event.class);
+            assertThat(endpoint.list(null).getBody().get("billing")).asInstanceOf(asEvents).extracting(ParkedEvents.Event::id, ParkedEvents.Event::reason)
+                    .containsExactly(tuple(events.get(0).id(), "failed"), tuple(events.get(2).id(), "failed"), tuple(events.get(3).id(), "failed"),
+                            tuple(events.get(1).id(), "held"));
+            assertThat(endpoint.list(1).getBody().get("billing")).asInstanceOf(asEvents).singleElement()
+                    .satisfies(event -> assertThat(event.error()).contains("broken"));
+            for (var refusal : List.of(endpoint.list(0), endpoint.retryAll("shipping"), endpoint.retry("billing", UUID.randomUUID()),
+                    endpoint.skip("billing", events.get(1).id(), "not the next"), endpoint.skip("billing", events.get(0).id(), " "))) {
+                assertThat(refusal.getStatus()).isEqualTo(400);
+                assertThat(refusal.getBody().get("error")).asInstanceOf(InstanceOfAssertFactories.STRING).isNotBlank();
             }
             context.getBean(Listener.class).broken = false;
             endpoint.skip("billing", events.get(0).id(), "invoiced by hand");
-            assertThat(endpoint.retry("billing", events.get(2).id())).containsEntry("due", 1L);
+            assertThat(endpoint.retry("billing", events.get(2).id()).getBody()).isEqualTo(Map.of("due", 1L));
             awaitRows(context, UNRESOLVED, "bad other");
-            assertThat(endpoint.retryAll("billing")).containsEntry("due", 1L);
+            assertThat(endpoint.retryAll("billing").getBody()).isEqualTo(Map.of("due", 1L));
             awaitRows(context, UNRESOLVED);
             assertThat(select(context, "select resolution from parked_events order by seq"))
                     .containsExactly("discarded: invoiced by hand", "applied", "applied", "applied");
