@@ -35,7 +35,7 @@ do $walpost$ begin
        select count(*) < 3 or to_regclass('consumer_positions') is null from pg_attribute
         where attrelid = to_regclass('processed_events') and attname in ('consumer', 'event_id', 'processed_at')) then
     raise duplicate_table using message = 'the table processed_events exists, but was not created by walpost',
-      hint = 'Rename the table, or run this script with only another schema in the search_path. '
+      hint = 'Rename the table, or use another schema: set a package''s option schema, or run this script with only that schema in the search_path. '
              'To carry its ids over, follow docs/reference/consumer-repairs.md before you start the consumer.';
   end if;
 end $walpost$;
