@@ -76,8 +76,8 @@
 // walpost and of its PostgreSQL backends, but not Kafka's, so other work on the machine changes its figures little. A job is
 // stopped after 60 s of that time. -only selects the sizes that vary, and -jobs the jobs; those that others build on always run.
 //
-// -application and -workers measure the library, without a relay or TLS. -packages does so for the Python and Spring
-// packages, as docs/benchmarks.md describes. The programs that run their handlers alone are in testdata.
+// -application and -workers measure the library, without a relay or TLS. -packages compares each language's
+// package with hand-written code, as docs/benchmarks.md describes. That code is in testdata and in deposits.
 //
 // # Optimizations that do not help
 //

@@ -24,6 +24,7 @@ func TestFigures(t *testing.T) {
 		{"../../README.md", "figures/readme.tmpl", "results"},
 		{"../../docs/benchmarks.md", "figures/benchmarks.tmpl", "results"},
 		{"../../docs/benchmarks.md", "figures/growth.tmpl", "results/growth"},
+		{"../../docs/benchmarks.md", "figures/packages.tmpl", "results/packages"},
 	} {
 		if *preview != "" {
 			if part.results == "results" {

@@ -91,7 +91,7 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.IntVar(&opt.runs, "repeat", 1, fmt.Sprint("the number of rounds; for single, poll and -handover the default is ", pairedRounds))
 	flags.IntVar(&opt.debeziumRounds, "debezium-rounds", 0, "Debezium drains a backlog only in so many of the last rounds; 0 in all")
 	flags.IntVar(&opt.runs, "runs", 1, "the same as -repeat")
-	flags.IntVar(&opt.events, "events", 500_000, "rows of the backlog, 100 in a transaction; with -packages the default is 500")
+	flags.IntVar(&opt.events, "events", 500_000, "rows of the backlog, 100 in a transaction; with -packages the default is 1000")
 	flags.IntVar(&opt.published, "published", 0, "rows that are in the table, and published, before the phase poll begins")
 	flags.IntVar(&opt.single, "single", 250_000, "transactions of one row")
 	flags.IntVar(&opt.big, "big", 1_000_000, "rows of the one large transaction, or of the update of -busy")
@@ -108,7 +108,7 @@ func newFlags(opt *options) *flag.FlagSet {
 	flags.StringVar(&opt.profiles, "profile", "", "folder for a CPU profile of each run of the product into Kafka; profiling costs a few percent")
 	flags.BoolVar(&opt.ownReader, "own-reader", false, "measure the limit without pg_recvlogical")
 	flags.Func("against", "debezium: a real Debezium drains the same backlogs, with its defaults and tuned; tuned: only the tuned one does; small-heap: the tuned one does with a heap of 256 MB; converters: walpost does with four connector files; converters,debezium: both do with these files; cloudevents: walpost does with CloudEvents and a filtered topic", opt.setAgainst)
-	flags.Func("only", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; with -far: "+strings.Join(farParts, ", ")+"; with -busy: "+strings.Join(busyParts, ", ")+"; with -size: "+strings.Join(sizeParts, ", ")+"; with -growth: "+strings.Join(growthParts(), ", ")+"; with -packages: python, spring", func(list string) error {
+	flags.Func("only", "phases to run, separated by commas: "+strings.Join(phases, ", ")+"; with -far: "+strings.Join(farParts, ", ")+"; with -busy: "+strings.Join(busyParts, ", ")+"; with -size: "+strings.Join(sizeParts, ", ")+"; with -growth: "+strings.Join(growthParts(), ", ")+"; with -packages: python, spring, go", func(list string) error {
 		opt.only = strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 		return nil
 	})

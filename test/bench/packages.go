@@ -3,34 +3,44 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/pgserver"
+	"github.com/walpost/walpost/internal/testkit/proxy"
 	"github.com/walpost/walpost/internal/testkit/topic"
 )
 
-// The consumers of each framework.
+// The consumers of each framework. With a distant database, their names end with distantSuffix.
 const (
-	byHandler    = "handler alone"
-	byPackage    = "package"
-	byCopiedLoop = "copied loop"
+	byPeer            = "peer"
+	byPackage         = "one by one"
+	byBatches         = "batch"
+	byBaselinePackage = "baseline"
+
+	distantSuffix = ", 1 ms away"
+	distantDelay  = time.Millisecond
+)
+
+// The goals for a package's rate, relative to the peer's.
+const (
+	packageGoal = 0.75
+	batchGoal   = 2
 )
 
 const (
 	// depositAccounts get the events in turn. -events and -warm-up are multiples of it.
 	depositAccounts = rowsPerTx
 
-	// createViewSQL creates the examples' view. Its trigger notes the server's clock at each update of the first account,
+	// createViewSQL creates the examples' view, and the peers' table of ids. The trigger notes the server's clock at each update of the first account,
 	// so the measurement needs nothing from the consumer, and leaves out the time in which the consumer wakes up.
 	createViewSQL = `
 create table account_view (id text primary key, balance bigint not null, events bigint not null);
+create table seen_events (id uuid primary key);
 create table view_clock (at timestamptz not null default clock_timestamp());
 create function note_clock() returns trigger language plpgsql as 'begin insert into view_clock default values; return null; end';
 create trigger note_clock after update on account_view for each row
@@ -41,11 +51,19 @@ create trigger note_clock after update on account_view for each row
 )
 
 var (
-	colOfHandler = rangedCol("against_handler_alone", "× handler alone")
-	colOfLoop    = rangedCol("against_copied_loop", "× copied loop")
+	colEventRate = col("events_per_s", "events/s", 0)
+	colOfPeer    = rangedCol("against_peer", "× peer")
 )
 
-// benchPackages compares the consumer of each selected framework with its handler alone, and with the loop that it replaces.
+// packagesBench compares the packages with what a team would write by hand.
+type packagesBench struct {
+	*rig
+	producer *kgo.Client
+	distant  *proxy.Proxy // before PostgreSQL
+	sheet    *Sheet
+}
+
+// benchPackages measures the consumer and the writer of each selected framework.
 func benchPackages(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	frameworks, err := r.buildFrameworks(ctx)
 	if err != nil {
@@ -54,105 +72,108 @@ func benchPackages(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	if err := r.exec(ctx, createViewSQL); err != nil {
 		return nil, nil, err
 	}
-	producer, err := kgo.NewClient(kgo.SeedBrokers(r.cluster.Addr()...))
-	if err != nil {
+	b := &packagesBench{rig: r, sheet: newSheet("the packages against hand-written code", colEventRate, colOfPeer)}
+	if b.producer, err = kgo.NewClient(kgo.SeedBrokers(r.cluster.Addr()...)); err != nil {
 		return nil, nil, err
 	}
-	defer producer.Close()
-	sheet := newSheet("a consumer of one partition, by its framework", colEventMicros, colOfHandler, colOfLoop)
+	defer b.producer.Close()
+	if b.distant, err = proxy.New(r.pg.Addr()); err != nil {
+		return nil, nil, err
+	}
+	defer b.distant.Close()
 	var floors []Floor
 	for _, f := range frameworks {
-		if err := r.timeFramework(ctx, f, producer, sheet); err != nil {
-			return []*Sheet{sheet}, floors, fmt.Errorf("%s, %w", f.name, err)
+		if err := b.timeFramework(ctx, f); err != nil {
+			return []*Sheet{b.sheet}, floors, fmt.Errorf("%s, %w", f.name, err)
 		}
 		r.say("%s is measured", f.name)
-		sheet.relate(f.name, byPackage, byHandler, colEventMicros, colOfHandler)
-		if sheet.row(f.name, byCopiedLoop) != nil {
-			sheet.relate(f.name, byCopiedLoop, byHandler, colEventMicros, colOfHandler)
-			ratio := sheet.relate(f.name, byPackage, byCopiedLoop, colEventMicros, colOfLoop)
-			floors = append(floors, Floor{Name: f.name + " against its copied loop, time per event", Limit: 1.1, Goal: 1, Value: ratio})
-		}
+		floors = append(floors, b.judge(f)...)
 	}
-	return []*Sheet{sheet}, floors, nil
+	return []*Sheet{b.sheet}, floors, nil
 }
 
-// timeFramework starts and warms up a framework's consumers once, and then lets them take turns in each round.
-func (r *rig) timeFramework(ctx context.Context, f framework, producer *kgo.Client, sheet *Sheet) error {
-	var started []*depositConsumer
-	for _, example := range f.consumers {
-		c, err := r.startDepositConsumer(ctx, example, producer)
-		if err != nil {
-			return fmt.Errorf("%s: %w", example.name, err)
+func (b *packagesBench) timeFramework(ctx context.Context, f framework) error {
+	for _, distant := range []bool{false, true} {
+		if err := b.timeConsumers(ctx, f, distant); err != nil {
+			return err
 		}
-		defer c.close()
-		started = append(started, c)
 	}
-	for _, c := range started {
-		if _, err := r.timeDeposits(ctx, c, f.warmUp); err != nil {
+	return b.timeEmit(ctx, f, b.sheet)
+}
+
+// judge relates a framework's consumers to its peer, and to the baseline commit's.
+func (b *packagesBench) judge(f framework) (floors []Floor) {
+	for _, suffix := range []string{"", distantSuffix} {
+		goal := func(consumer string, least float64) Floor {
+			ratio := b.sheet.relate(f.name, consumer+suffix, byPeer+suffix, colEventRate, colOfPeer)
+			return Floor{Name: f.name + ", " + consumer + suffix, Goal: least, GoalOnly: true, Least: true, Value: ratio}
+		}
+		floors = append(floors, goal(byPackage, packageGoal), goal(byBatches, batchGoal))
+	}
+	if f.baseline != nil {
+		b.sheet.relate(f.name, byBaselinePackage, byPeer, colEventRate, colOfPeer)
+		ratio := stat(b.sheet.ratios(f.name, byPackage, byBaselinePackage, colEventRate))
+		floors = append(floors, Floor{Name: f.name + " against the baseline commit", Limit: 0.9, Least: true, Value: ratio})
+	}
+	return floors
+}
+
+// timeConsumers starts and warms up a framework's consumers once, and then lets them take turns in each round.
+func (b *packagesBench) timeConsumers(ctx context.Context, f framework, distant bool) error {
+	batched := exampleProgram{f.example.command, append(slices.Clone(f.example.env), "BATCH=100")}
+	consumers := []*depositConsumer{{name: byPeer, program: f.peer}, {name: byPackage, program: f.example}, {name: byBatches, program: batched}}
+	dsn, suffix, events, warmUp := b.pg.DSN(database), "", b.opt.events, f.warmUp
+	if distant { // the delay outweighs what a compiler could save
+		dsn, suffix = b.pg.DSNVia(b.distant.Addr(), database, pgserver.Superuser, ""), distantSuffix
+		events, warmUp = max(events/5/depositAccounts, 1)*depositAccounts, warmUp/5/depositAccounts*depositAccounts
+	} else if f.baseline != nil {
+		consumers = append(consumers, &depositConsumer{name: byBaselinePackage, program: *f.baseline})
+	}
+	for _, c := range consumers {
+		if err := b.start(ctx, c, dsn); err != nil {
+			return fmt.Errorf("%s: %w", c.name, err)
+		}
+		defer c.process.kill()
+	}
+	for _, c := range consumers {
+		if _, err := b.timeDeposits(ctx, c, warmUp); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 	}
-	for round := range r.opt.runs {
-		for _, c := range turns(round, started) {
-			seconds, err := r.timeDeposits(ctx, c, r.opt.events)
+	b.distant.DelayTo(proxy.ToServer, distantDelay) // Go's timers cannot wait for half a millisecond
+	defer b.distant.Delay(0)
+	for round := range b.opt.runs {
+		for _, c := range turns(round, consumers) {
+			seconds, err := b.timeDeposits(ctx, c, events)
 			if err != nil {
 				return fmt.Errorf("%s: %w", c.name, err)
 			}
-			sheet.add(f.name, c.name, values{colEventMicros: seconds * 1e6 / float64(r.opt.events)})
+			b.sheet.add(f.name, c.name+suffix, values{colEventRate: float64(events) / seconds})
 		}
 	}
 	return nil
 }
 
-// depositConsumer is a running exampleConsumer, with a topic and a group of its own.
+// depositConsumer is a consumer's process, with a topic and a group of its own.
 type depositConsumer struct {
-	name     string
-	process  *child
-	producer *kgo.Client
-	topic    string
-	sent     int
-	counts   *os.File // the named pipe from which a handler alone reads each turn's number of events; otherwise nil
+	name    string
+	program exampleProgram
+	process *child
+	topic   string
+	sent    int
 }
 
-func (r *rig) startDepositConsumer(ctx context.Context, example exampleConsumer, producer *kgo.Client) (c *depositConsumer, err error) {
-	id := uuid.NewString()
-	c = &depositConsumer{name: example.name, producer: producer, topic: "deposits." + id}
-	args := example.command[1:]
-	if example.name == byHandler {
-		path := filepath.Join(r.dir.Path, id)
-		args = slices.Concat(args, []string{path})
-		c.counts, err = createPipe(path)
-	} else {
-		err = r.offsets.create(ctx, topic.Spec{Name: c.topic, Partitions: 1})
+func (b *packagesBench) start(ctx context.Context, c *depositConsumer, dsn string) (err error) {
+	c.topic = "deposits." + uuid.NewString()
+	if err := b.offsets.create(ctx, topic.Spec{Name: c.topic, Partitions: 1}); err != nil {
+		return err
 	}
-	if err != nil {
-		return nil, err
-	}
-	c.process, err = r.startWith(append([]string{"TOPIC=" + c.topic, "CONSUMER=" + id}, example.env...), example.command[0], args...)
-	return c, err
-}
-
-// createPipe creates a named pipe, and opens it without waiting for a reader.
-func createPipe(path string) (*os.File, error) {
-	if err := syscall.Mkfifo(path, 0o600); err != nil {
-		return nil, err
-	}
-	return os.OpenFile(path, os.O_RDWR, 0)
-}
-
-func (c *depositConsumer) close() {
-	c.process.kill()
-	if c.counts != nil {
-		_ = c.counts.Close()
-	}
+	c.process, err = b.startWith(append(b.exampleEnv(dsn, c.topic), c.program.env...), c.program.command[0], c.program.command[1:]...)
+	return err
 }
 
 // send gives the consumer further deposits, as the records that the relay would make of the examples' events.
-func (c *depositConsumer) send(ctx context.Context, count int) error {
-	if c.counts != nil {
-		_, err := fmt.Fprintln(c.counts, count)
-		return err
-	}
+func (c *depositConsumer) send(ctx context.Context, producer *kgo.Client, count int) error {
 	records := make([]*kgo.Record, count)
 	for i := range records {
 		n := c.sent + i
@@ -169,21 +190,21 @@ func (c *depositConsumer) send(ctx context.Context, count int) error {
 		}
 	}
 	c.sent += count
-	return c.producer.ProduceSync(ctx, records...).FirstErr()
+	return producer.ProduceSync(ctx, records...).FirstErr()
 }
 
 // timeDeposits lets a consumer apply so many events to an empty view, and returns their seconds.
-func (r *rig) timeDeposits(ctx context.Context, c *depositConsumer, events int) (seconds float64, err error) {
+func (b *packagesBench) timeDeposits(ctx context.Context, c *depositConsumer, events int) (seconds float64, err error) {
 	count := events + 2*depositAccounts // the accounts' first deposits create their rows, and their last ones stop the clock
-	if err := r.exec(ctx, clearViewSQL); err != nil {
+	if err := b.exec(ctx, clearViewSQL); err != nil {
 		return 0, err
 	}
-	if err := c.send(ctx, count); err != nil {
+	if err := c.send(ctx, b.producer, count); err != nil {
 		return 0, err
 	}
 	var applied int
 	err = testkit.AwaitFor(ctx, 5*patience, 100*time.Millisecond, "the effects", func() (bool, error) {
-		if err := r.sql.QueryRow(ctx, viewEventsSQL).Scan(&applied); err != nil {
+		if err := b.sql.QueryRow(ctx, viewEventsSQL).Scan(&applied); err != nil {
 			return false, err
 		}
 		return applied >= count, c.process.ended()
@@ -194,6 +215,6 @@ func (r *rig) timeDeposits(ctx context.Context, c *depositConsumer, events int) 
 	if applied != count {
 		return 0, fmt.Errorf("%d events have had %d effects", count, applied)
 	}
-	err = r.sql.QueryRow(ctx, viewSecondsSQL).Scan(&seconds)
+	err = b.sql.QueryRow(ctx, viewSecondsSQL).Scan(&seconds)
 	return seconds, err
 }

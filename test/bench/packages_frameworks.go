@@ -4,40 +4,36 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/walpost/walpost/internal/testkit"
 )
 
-// copiedLoopsCommit is the last commit whose Python and Spring examples have their own loops.
-const copiedLoopsCommit = "7e85a114"
-
 // The parts of -packages.
 const (
 	partPython = "python"
 	partSpring = "spring"
+	partGo     = "go"
 )
 
-// framework is one example, and what it is compared with.
+// framework has the programs that -packages compares. Its example follows test/contract/doc.go.
 type framework struct {
-	name      string
-	warmUp    int
-	consumers []exampleConsumer
+	name                  string
+	warmUp                int
+	example, peer, writer exampleProgram
+	baseline              *exampleProgram // the example of the baseline commit, if that has one
 }
 
-// exampleConsumer is a command line that applies the deposits. Except for a handler alone, it follows test/contract/doc.go.
-type exampleConsumer struct {
-	name    string
+type exampleProgram struct {
 	command []string
 	env     []string
 }
 
-// exampleSources are the checkout and an extract of copiedLoopsCommit.
-type exampleSources struct{ checkout, copied string }
+// exampleSources are the checkout and an extract of the baseline commit.
+type exampleSources struct{ checkout, baseline string }
 
 // buildFrameworks installs the examples of the selected parts.
 func (r *rig) buildFrameworks(ctx context.Context) (frameworks []framework, err error) {
@@ -45,11 +41,13 @@ func (r *rig) buildFrameworks(ctx context.Context) (frameworks []framework, err 
 	if err != nil {
 		return nil, err
 	}
-	from := exampleSources{checkout: filepath.Join(benchDir, "../.."), copied: filepath.Join(r.dir.Path, "copied")}
-	if err := testkit.ExtractCommit(ctx, from.copied, copiedLoopsCommit); err != nil {
+	from := exampleSources{checkout: filepath.Join(benchDir, "../.."), baseline: filepath.Join(r.dir.Path, "baseline")}
+	if err := testkit.ExtractCommit(ctx, from.baseline, testkit.BaselineCommit); err != nil {
 		return nil, err
 	}
-	builders := map[string]func(context.Context, exampleSources) ([]framework, error){partPython: r.buildPython, partSpring: r.buildSpring}
+	builders := map[string]func(context.Context, exampleSources) ([]framework, error){
+		partPython: r.buildPython, partSpring: r.buildSpring, partGo: r.buildGo,
+	}
 	for _, part := range r.opt.only {
 		built, err := builders[part](ctx, from)
 		if err != nil {
@@ -61,49 +59,51 @@ func (r *rig) buildFrameworks(ctx context.Context) (frameworks []framework, err 
 	return frameworks, nil
 }
 
-// exampleEnv names the servers as test/contract does.
-func (r *rig) exampleEnv() []string {
-	return []string{"DATABASE_URL=" + r.pg.DSN(database), "KAFKA_BROKERS=" + strings.Join(r.cluster.Addr(), ",")}
+// exampleEnv names the servers, the topic and the group as test/contract does, and the database also as Spring does.
+func (r *rig) exampleEnv(dsn, name string) []string {
+	server, _ := url.Parse(dsn) // the test kit has written it
+	return []string{
+		"DATABASE_URL=" + dsn, "KAFKA_BROKERS=" + strings.Join(r.cluster.Addr(), ","), "TOPIC=" + name, "CONSUMER=" + name,
+		"SPRING_DATASOURCE_URL=jdbc:postgresql://" + server.Host + server.RequestURI(), "SPRING_DATASOURCE_USERNAME=" + server.User.Username(),
+	}
 }
 
-// handlerArgs are the first arguments of a program that runs a handler alone.
-func handlerArgs(framework string) []string {
-	return []string{framework, strconv.Itoa(depositAccounts)}
-}
-
-func (r *rig) buildPython(ctx context.Context, from exampleSources) ([]framework, error) {
+func (r *rig) buildPython(ctx context.Context, from exampleSources) (frameworks []framework, err error) {
 	const examples = "docs/examples/python"
 	venv := filepath.Join(r.dir.Path, "venv")
 	python := filepath.Join(venv, "bin/python")
 	for _, line := range [][]string{
 		{"python3", "-m", "venv", venv},
-		// The copied loop of psycopg needs the pool.
-		{python, "-m", "pip", "install", "-q", "-r", examples + "/requirements.txt", "psycopg-pool", "./clients/python"},
+		{python, "-m", "pip", "install", "-q", "-r", examples + "/requirements.txt"},
 	} {
 		if err := runIn(ctx, from.checkout, line[0], line[1:]...); err != nil {
 			return nil, err
 		}
 	}
-	current := filepath.Join(from.checkout, examples)
-	handler := func(kind string) exampleConsumer {
-		return exampleConsumer{
-			byHandler, append([]string{python, filepath.Join(from.checkout, "test/bench/testdata/handler_alone.py")}, handlerArgs(kind)...),
-			append(r.exampleEnv(), "PYTHONPATH="+current+":"+filepath.Join(current, "django_example"), "DJANGO_SETTINGS_MODULE=settings"),
+	program := func(tree, script, argument string) exampleProgram {
+		path := fmt.Sprintf("PYTHONPATH=%[1]s/clients/python/src:%[1]s/%[2]s:%[1]s/%[2]s/django_example", tree, examples)
+		return exampleProgram{[]string{python, filepath.Join(tree, script), argument}, []string{path, "DJANGO_SETTINGS_MODULE=settings"}}
+	}
+	for _, name := range []string{"psycopg", "SQLAlchemy", "FastAPI", "Django"} {
+		kind := strings.ToLower(name)
+		script := examples + "/" + kind + "_example.py"
+		if name == "Django" {
+			script = examples + "/django_example/manage.py"
 		}
+		f := framework{
+			name:    name,
+			warmUp:  min(r.opt.warmUp, r.opt.events), // Python has no compiler to warm up
+			example: program(from.checkout, script, "consume"),
+			peer:    program(from.checkout, "test/bench/testdata/python/peer.py", kind),
+			writer:  program(from.checkout, "test/bench/testdata/python/writer.py", kind),
+		}
+		if _, err := os.Stat(filepath.Join(from.baseline, script)); err == nil {
+			baseline := program(from.baseline, script, "consume")
+			f.baseline = &baseline
+		}
+		frameworks = append(frameworks, f)
 	}
-	consumer := func(name, tree, script string) exampleConsumer {
-		return exampleConsumer{name, []string{python, filepath.Join(tree, examples, script), "consume"}, r.exampleEnv()}
-	}
-	withLoop := func(kind string) []exampleConsumer {
-		script := kind + "_example.py"
-		return []exampleConsumer{handler(kind), consumer(byPackage, from.checkout, script), consumer(byCopiedLoop, from.copied, script)}
-	}
-	warmUp := min(r.opt.warmUp, r.opt.events) // Python has no compiler to warm up
-	return []framework{
-		{"psycopg", warmUp, withLoop("psycopg")},
-		{"SQLAlchemy", warmUp, withLoop("sqlalchemy")},
-		{"Django", warmUp, []exampleConsumer{handler("django"), consumer(byPackage, from.checkout, "django_example/manage.py")}},
-	}, nil
+	return frameworks, nil
 }
 
 func (r *rig) buildSpring(ctx context.Context, from exampleSources) ([]framework, error) {
@@ -111,38 +111,36 @@ func (r *rig) buildSpring(ctx context.Context, from exampleSources) ([]framework
 	if err != nil {
 		return nil, err
 	}
-	server, err := url.Parse(r.pg.DSN(database))
-	if err != nil {
-		return nil, err
-	}
-	example := filepath.Join(from.checkout, "docs/examples/java/spring")
-	alone := filepath.Join(from.checkout, "test/bench/testdata/spring")
-	copied := filepath.Join(from.copied, "docs/examples/java")
-	withJava := filepath.Join(from.checkout, ".ci/with-java")
-	for _, args := range [][]string{
-		{"-f", ".ci/java.xml", "--projects", ":walpost-spring-bench", "--also-make", "-Dmaven.test.skip", "package"},
-		{"-f", copied, "compile"},
-	} {
-		if err := runIn(ctx, from.checkout, withJava, append([]string{"mvn", "-B", "-q"}, args...)...); err != nil {
+	for tree, project := range map[string]string{from.checkout: ":walpost-spring-bench", from.baseline: ":walpost-spring-example"} {
+		err := runIn(ctx, tree, filepath.Join(from.checkout, ".ci/with-java"),
+			"mvn", "-B", "-q", "-f", ".ci/java.xml", "--projects", project, "--also-make", "-Dmaven.test.skip", "package")
+		if err != nil {
 			return nil, err
 		}
 	}
-	classPath := func(project string) string { return project + "/target/classes:" + project + "/target/lib/*" }
-	handler := func(kind string) exampleConsumer {
-		return exampleConsumer{
-			byHandler, slices.Concat([]string{java, "-cp", classPath(alone) + ":" + classPath(example), "bench.HandlerAlone"}, handlerArgs(kind)),
-			append(r.exampleEnv(), "SPRING_DATASOURCE_URL=jdbc:postgresql://"+server.Host+server.RequestURI(), "SPRING_DATASOURCE_USERNAME="+server.User.Username()),
+	program := func(tree, class, argument string) exampleProgram {
+		path := fmt.Sprintf("%[1]s/test/bench/testdata/spring/target/classes:%[1]s/%[2]s/classes:%[1]s/%[2]s/lib/*", tree, "docs/examples/java/spring/target")
+		return exampleProgram{command: []string{java, "-cp", path, class, argument}}
+	}
+	describe := func(name, kind, class string) framework {
+		baseline := program(from.baseline, class, "consume")
+		return framework{
+			name: name, warmUp: r.opt.warmUp, example: program(from.checkout, class, "consume"), baseline: &baseline,
+			peer: program(from.checkout, "bench.Peer", kind), writer: program(from.checkout, "bench.Writer", kind),
 		}
 	}
-	consumer := func(name, project, class string) exampleConsumer {
-		return exampleConsumer{name, []string{java, "-cp", classPath(project), class, "consume"}, r.exampleEnv()}
-	}
 	return []framework{
-		{"Spring JDBC", r.opt.warmUp, []exampleConsumer{
-			handler("jdbc"), consumer(byPackage, example, "example.template.JdbcTemplateExample"), consumer(byCopiedLoop, copied, "example.spring.SpringKafkaExample"),
-		}},
-		{"Spring JPA", r.opt.warmUp, []exampleConsumer{handler("jpa"), consumer(byPackage, example, "example.jpa.JpaExample")}},
+		describe("Spring JDBC", "jdbc", "example.template.JdbcTemplateExample"),
+		describe("Spring JPA", "jpa", "example.jpa.JpaExample"),
 	}, nil
+}
+
+func (r *rig) buildGo(ctx context.Context, _ exampleSources) ([]framework, error) {
+	path, err := testkit.BuildIn(ctx, r.dir.Path, "test/bench/deposits")
+	program := func(argument string) exampleProgram { return exampleProgram{command: []string{path, argument}} }
+	return []framework{{
+		name: "Go", warmUp: min(r.opt.warmUp, r.opt.events), example: program("consume"), peer: program("peer"), writer: program("write"),
+	}}, err
 }
 
 // runIn runs a build tool in a directory, with the caller's environment.

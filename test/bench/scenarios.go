@@ -79,8 +79,8 @@ var scenarios = []scenario{
 	{name: "require-event", run: benchRequireEvent, usage: "measure the cost of require-event"},
 	{name: "workers", run: benchWorkers, needs: needKafka, alone: true, usage: "measure package outboxkafka with 1, 16 and 64 workers"},
 	{
-		name: "packages", run: benchPackages, needs: needKafka, alone: true, flags: "only events warm-up", parts: []string{partPython, partSpring}, events: 500, warmUp: 10_000,
-		usage: "measure the Python and Spring consumers against their handlers alone, and against the loops that they replace; use -repeat 15 or more",
+		name: "packages", run: benchPackages, needs: needKafka, alone: true, flags: "only events warm-up", parts: []string{partPython, partSpring, partGo}, events: 1000, warmUp: 10_000,
+		usage: "measure the consumers and writers of each framework against hand-written ones; use -repeat 5 or more",
 	},
 	{
 		name: "effect", run: benchEffect, needs: needRelay, alone: true, flags: "warm-up latency profile", window: 8 * time.Second,

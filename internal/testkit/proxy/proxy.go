@@ -135,6 +135,13 @@ func (p *Proxy) Delay(delay time.Duration) {
 	p.dials[ToClient].delay = delay
 }
 
+// DelayTo is Delay for one direction.
+func (p *Proxy) DelayTo(d Direction, delay time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.dials[d].delay = delay
+}
+
 // Throttle limits each connection to that many bytes per second in one direction. Zero ends the limit.
 func (p *Proxy) Throttle(rate int, d Direction) {
 	p.mu.Lock()
