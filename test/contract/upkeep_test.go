@@ -83,7 +83,7 @@ func (a *arena) checkParking(consumer *process) {
 	binary := deposit("binary", 1, "\x00\xff")
 	binary.Headers = append(binary.Headers, topic.Header{Key: "schema", Value: []byte{0, 0xff}}, topic.Header{Key: "absent"})
 	a.deliver(consumer, null, binary,
-		deposit("quoted", 0, strconv.Quote(oneDeposit)), deposit("huge", 1, `{"amount": 1e30}`),
+		deposit("quoted", 0, `"a deposit"`), deposit("huge", 1, `{"amount": 1e30}`),
 		deposit("fixable", 2, oneDeposit), deposit("fixable", 1, oneDeposit), deposit("fixable", 3, oneDeposit),
 		deposit("good", 1, oneDeposit))
 	a.requireLines(viewSQL, "fixable 1", "good 1")
