@@ -163,10 +163,7 @@ func (e *FencedError) Error() string {
 	return fmt.Sprintf("another relay took over the transactional id %q: %v", e.TransactionalID, e.Err)
 }
 
-// Hint says what to do.
-func (e *FencedError) Hint() string { return e.Remedy().String() }
-
-// Remedy returns the hint as steps, for walpost's own output.
+// Remedy returns what to do.
 func (e *FencedError) Remedy() *problem.Remedy {
 	return problem.If("the takeover was unintended", "stop the other instance and restart this one").
 		Or("if there is no other instance, Kafka has lost the id's state, as after a disk rollback, and a restart is enough").

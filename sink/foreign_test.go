@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
 
@@ -241,8 +242,7 @@ func testTwoClusters(t *testing.T) {
 	one, other := newCluster(t, kfake.ClusterID("one"), kfake.NumBrokers(1)), newCluster(t, kfake.ClusterID("other"), kfake.NumBrokers(1))
 	r := newRig(t, one, func(o *Options) { o.Brokers = append(one.ListenAddrs(), other.ListenAddrs()...) }).start(t)
 	<-r.ended
-	var hinted interface{ Hint() string }
-	if err := r.runErr; err == nil || !strings.Contains(err.Error(), "cluster one") || !strings.Contains(err.Error(), "of cluster other") || !errors.As(err, &hinted) || !strings.Contains(hinted.Hint(), "one cluster") {
+	if err := r.runErr; err == nil || !strings.Contains(err.Error(), "cluster one") || !strings.Contains(err.Error(), "of cluster other") || !strings.Contains(problem.Hint(err), "one cluster") {
 		t.Errorf("got %v", err)
 	}
 }

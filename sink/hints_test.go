@@ -15,6 +15,7 @@ import (
 	"github.com/segmentio/kafka-go/protocol/metadata"
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
@@ -31,7 +32,7 @@ func TestEveryErrorHasAHint(t *testing.T) {
 		verdicts = append(verdicts, client.Classify(err))
 	}
 	for _, v := range verdicts {
-		if hint := failure("t", 0, v, "").Hint(); strings.TrimSpace(hint) == "" {
+		if hint := problem.Hint(failure("t", 0, v, "")); strings.TrimSpace(hint) == "" {
 			t.Errorf("%s has no hint", v.Reason)
 		} else if strings.Contains(hint, "delete the topic") {
 			t.Errorf("%s: who follows the hint loses events: %s", v.Reason, hint)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -191,8 +192,7 @@ func testBrokerDownAtStart(t *testing.T) {
 	r.start(t)
 	r.send(t, "t", ByKey, "k")
 	h := r.holdOf(t, "", -1, "connection_refused")
-	var hinted interface{ Hint() string }
-	if h.Class != Passing || !errors.As(h.Err, &hinted) || hinted.Hint() == "" {
+	if h.Class != Passing || problem.Hint(h.Err) == "" {
 		t.Errorf("hold %+v, want a passing one with a hint", h)
 	}
 	if s := r.Status(); !s.LastContact.IsZero() {
@@ -230,8 +230,7 @@ func testReach(t *testing.T) {
 	}
 	r.client.CloseIdle()
 	r.network.setDown(true)
-	var hinted interface{ Hint() string }
-	if _, err := r.client.Reach(r.ctx, 100*time.Millisecond); !errors.As(err, &hinted) || !strings.Contains(err.Error(), "connection refused") {
+	if _, err := r.client.Reach(r.ctx, 100*time.Millisecond); problem.Hint(err) == "" || !strings.Contains(err.Error(), "connection refused") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -283,8 +282,8 @@ func TestNoProducerIDs(t *testing.T) {
 				c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.UnsupportedVersion, Count: -1})
 			}
 			r := newRig(t, c, nil).start(t)
-			if h := r.holdOf(t, "", -1, "no_idempotent_producers"); h.Class != Permanent || !strings.Contains(h.Err.(*client.Error).Hint(), "idempotent producers") {
-				t.Errorf("%v: %s", h.Class, h.Err.(*client.Error).Hint())
+			if h := r.holdOf(t, "", -1, "no_idempotent_producers"); h.Class != Permanent || !strings.Contains(problem.Hint(h.Err.(*client.Error)), "idempotent producers") {
+				t.Errorf("%v: %s", h.Class, problem.Hint(h.Err.(*client.Error)))
 			}
 		})
 	}
@@ -349,7 +348,7 @@ func testFenced(t *testing.T) {
 	}
 	err := r.Run(r.ctx)
 	var e *client.Error
-	if !errors.As(err, &e) || e.Verdict.Class != Fenced || e.Topic != "t" || e.Partition != 2 || e.Hint() == "" {
+	if !errors.As(err, &e) || e.Verdict.Class != Fenced || e.Topic != "t" || e.Partition != 2 || problem.Hint(e) == "" {
 		t.Errorf("Run() = %v, want a fenced client.Error for t/2", err)
 	}
 }

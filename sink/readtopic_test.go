@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -104,11 +105,10 @@ func testScanWithoutALeader(t *testing.T) {
 	withoutLeader(c, new(atomic.Bool))
 	r := newRig(t, c, nil)
 	_, err := r.dedup.Scan(r.ctx, dedup.ScanOptions{Topics: func(string) bool { return true }}, func([]dedup.Record) error { return nil })
-	var hinted interface{ Hint() string }
-	if !errors.As(err, &hinted) || r.ctx.Err() != nil {
+	if problem.Hint(err) == "" || r.ctx.Err() != nil {
 		t.Fatalf("Scan() = %v; the test's time: %v", err, r.ctx.Err())
 	}
-	if !strings.Contains(err.Error(), `topic "t", partition 1: the partition has no leader`) || !strings.Contains(hinted.Hint(), "start the broker") {
-		t.Errorf("error %q, hint %q", err, hinted.Hint())
+	if !strings.Contains(err.Error(), `topic "t", partition 1: the partition has no leader`) || !strings.Contains(problem.Hint(err), "start the broker") {
+		t.Errorf("error %q, hint %q", err, problem.Hint(err))
 	}
 }

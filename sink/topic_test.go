@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/pg/stored"
@@ -166,7 +167,7 @@ func testMissingTopicHolds(t *testing.T) {
 	r.send(t, "other", ByKey, "k")
 	h := r.holdOf(t, "t", -1, "UNKNOWN_TOPIC_OR_PARTITION")
 	var e *client.Error
-	if h.Class != Permanent || !errors.As(h.Err, &e) || !strings.Contains(e.Hint(), "--topic t") {
+	if h.Class != Permanent || !errors.As(h.Err, &e) || !strings.Contains(problem.Hint(e), "--topic t") {
 		t.Errorf("hold %+v, want a permanent one that says how to create it", h)
 	}
 	r.until(t, "the other topic flows", func() bool { return r.ackedTotal() == 1 })
@@ -211,8 +212,8 @@ func testTopicsAreCreatedUpToALimit(t *testing.T) {
 		r.drained(t)
 	}
 	r.send(t, "c", ByKey, "k")
-	if h := r.holdOf(t, "c", -1, "UNKNOWN_TOPIC_OR_PARTITION"); !strings.Contains(h.Err.(*client.Error).Hint(), "topics.create_limit") {
-		t.Errorf("hint %q", h.Err.(*client.Error).Hint())
+	if h := r.holdOf(t, "c", -1, "UNKNOWN_TOPIC_OR_PARTITION"); !strings.Contains(problem.Hint(h.Err.(*client.Error)), "topics.create_limit") {
+		t.Errorf("hint %q", problem.Hint(h.Err.(*client.Error)))
 	}
 }
 
@@ -527,7 +528,7 @@ func TestToLeader(t *testing.T) {
 
 func hintOf(h Hold) string {
 	e, _ := errors.AsType[*client.Error](h.Err)
-	return e.Hint()
+	return problem.Hint(e)
 }
 
 // TestTopicThatCannotBeMade: it is missing all the same, and the hint is about the right.

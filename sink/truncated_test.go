@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/kafka/client"
 )
 
@@ -20,7 +21,7 @@ func testFindTruncated(t *testing.T) {
 	k, p := newRig(t, c, nil).Client(), Partition{Topic: "t", Number: 1}
 	defer k.CloseIdle()
 	_, err := k.FindTruncated(t.Context(), map[Partition]int64{p: 5})
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Partition != 1 || !strings.HasPrefix(e.Hint(), "start broker 7") {
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Partition != 1 || !strings.HasPrefix(problem.Hint(e), "start broker 7") {
 		t.Errorf("without a leader: %v", err)
 	}
 	mended.Store(true)

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -45,7 +46,7 @@ func TestAnotherLanguage(t *testing.T) {
 		refusal := &pgconn.PgError{Severity: "FEHLER", SeverityUnlocalized: "ERROR", Code: tc.code, Message: tc.message, Routine: tc.routine}
 		err := s.typedError(t.Context(), refusal)
 		e, ok := errors.AsType[*catalog.Error](err)
-		if ok != (tc.kind != nil) || ok && (!errors.Is(e, tc.kind) || e.Hint() == "" || e.SQLState == "") {
+		if ok != (tc.kind != nil) || ok && (!errors.Is(e, tc.kind) || problem.Hint(e) == "" || e.SQLState == "") {
 			t.Errorf("%s: %s", name, slottest.TwoLines(err))
 		}
 		if IsPassing(err) {
@@ -104,7 +105,7 @@ func TestSlotOfAnotherProgram(t *testing.T) {
 	pid := int32(7)
 	for name, strange := range map[string]bool{"pg_recvlogical": true, "Debezium Streaming": true, "walpost/orders/abc": false, "": false} {
 		err := heldBy(&Info{Name: "orders", Active: true, ActivePID: &pid, HolderApplication: name})
-		if errors.Is(err, ErrStranger) != strange || !errors.Is(err, catalog.ErrInUse) || !IsPassing(err) || err.Hint() == "" || !strings.Contains(err.Text, "PID 7") || !strings.Contains(err.Text, name) {
+		if errors.Is(err, ErrStranger) != strange || !errors.Is(err, catalog.ErrInUse) || !IsPassing(err) || problem.Hint(err) == "" || !strings.Contains(err.Text, "PID 7") || !strings.Contains(err.Text, name) {
 			t.Errorf("%q: %s", name, slottest.TwoLines(err))
 		}
 	}

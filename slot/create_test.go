@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
@@ -124,7 +125,7 @@ hint: wait for the transaction or terminate it \(select pg_terminate_backend\(%[
 		}
 		slottest.Exec(t, holder, "prepare transaction 'in doubt'")
 		_, err = Create(t.Context(), conn, CreateOptions{Name: "orders", Wait: 200 * time.Millisecond})
-		if want := `check the application's transaction manager: if it has committed the other participants, commit prepared 'in doubt', otherwise rollback prepared 'in doubt', in database postgres; then run the command again`; err == nil || err.(*catalog.Error).Hint() != want {
+		if want := `check the application's transaction manager: if it has committed the other participants, commit prepared 'in doubt', otherwise rollback prepared 'in doubt', in database postgres; then run the command again`; err == nil || problem.Hint(err) != want {
 			t.Errorf("got  %s\nwant %s", slottest.TwoLines(err), want)
 		}
 		slottest.Exec(t, holder, "rollback prepared 'in doubt'")

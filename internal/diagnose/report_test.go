@@ -73,7 +73,7 @@ func (f *Facts) replacesKafka() {
 }
 
 func holdOf(err *client.Error) Hold {
-	return Hold{Topic: ClippedText(err.Topic), Reason: err.Verdict.Reason, Detail: new(err.Error()), Hint: ClippedText(err.Hint()), Class: err.Verdict.Class.String(), Since: earlier}
+	return Hold{Topic: ClippedText(err.Topic), Reason: err.Verdict.Reason, Detail: new(err.Error()), Hint: ClippedText(problem.Hint(err)), Class: err.Verdict.Class.String(), Since: earlier}
 }
 
 func TestDiagnose(t *testing.T) {

@@ -74,7 +74,7 @@ func TestKafkaErrorSaysWhatToDo(t *testing.T) {
 		err  error
 		want string
 	}{
-		{&kafkaError{cause}, cause.Hint()},
+		{&kafkaError{cause}, problem.Hint(cause)},
 		{&kafkaError{kafkaAnswer{}}, "check walpost's Kafka ACLs: READ on the topics, WRITE on its TransactionalId"},
 	} {
 		if got := health.RemedyOf(test.err).String(); got != test.want {

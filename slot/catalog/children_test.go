@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -23,7 +24,7 @@ func TestHintForChildren(t *testing.T) {
 		def, err := FindTable(t.Context(), conn, Table{Schema: "public", Name: name})
 		must.OK(t, err)
 		e, ok := errors.AsType[*Error](CheckChildren(t.Context(), conn, def.Table, def.OID, nil))
-		if !ok || e.Kind != ErrTable || strings.Contains(e.Hint(), "drop table") != drops || strings.Contains(e.Text, "hypertable") == drops {
+		if !ok || e.Kind != ErrTable || strings.Contains(problem.Hint(e), "drop table") != drops || strings.Contains(e.Text, "hypertable") == drops {
 			t.Errorf("%s: %#v", name, e)
 		}
 	}

@@ -47,10 +47,7 @@ func (e *Error) Error() string {
 	return e.Text + ": " + cause
 }
 
-// Hint is the line printed below the error.
-func (e *Error) Hint() string { return e.Remedy().String() }
-
-// Remedy returns the hint as steps, for walpost's own output.
+// Remedy returns what to do.
 func (e *Error) Remedy() *problem.Remedy { return e.Fix }
 
 // Unwrap gives the kind and the cause.

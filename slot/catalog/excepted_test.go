@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/slot/internal/slottest"
@@ -42,7 +43,7 @@ func TestExcepted(t *testing.T) {
 			t.Errorf("%s: no change after a relay has seen the exclusion", table)
 		}
 
-		fix, _, _ := strings.Cut(e.Hint(), "; rows written")
+		fix, _, _ := strings.Cut(problem.Hint(e), "; rows written")
 		slottest.Exec(t, conn, exclude, fix)
 		after, err = CheckPublication(ctx, conn, "p", tables)
 		must.OK(t, err)

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/pgserver"
 	"github.com/walpost/walpost/slot/internal/slottest"
@@ -102,7 +103,7 @@ func TestCheckPublication(t *testing.T) {
 				continue
 			}
 			e, ok := errors.AsType[*Error](err)
-			if !ok || !errors.Is(err, tc.kind) || e.Error() != tc.text || e.Hint() != tc.hint {
+			if !ok || !errors.Is(err, tc.kind) || e.Error() != tc.text || problem.Hint(e) != tc.hint {
 				t.Errorf("%s:\ngot  %s\nwant %s\n     %s", name, slottest.TwoLines(err), tc.text, tc.hint)
 			}
 		}

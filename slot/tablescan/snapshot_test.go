@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -456,7 +457,7 @@ func TestSnapshotRefused(t *testing.T) {
 		t.Helper()
 		_, err := snapshotOf(t, dsn, change, "out")
 		e, ok := errors.AsType[*catalog.Error](err)
-		if !ok || !errors.Is(err, kind) || !strings.Contains(e.Error(), text) || !strings.Contains(e.Hint(), hint) {
+		if !ok || !errors.Is(err, kind) || !strings.Contains(e.Error(), text) || !strings.Contains(problem.Hint(e), hint) {
 			t.Errorf("got  %s\nwant %s: %s, %s", slottest.TwoLines(err), kind, text, hint)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -174,7 +175,7 @@ func TestTerminateNeedsARight(t *testing.T) {
 	release.Config = r.config.Copy()
 	release.Config.User, release.Config.Password = role, ""
 	err := release.Await(t.Context())
-	if !errors.Is(err, catalog.ErrDenied) || !strings.Contains(err.(interface{ Hint() string }).Hint(), "pg_signal_backend") {
+	if !errors.Is(err, catalog.ErrDenied) || !strings.Contains(problem.Hint(err), "pg_signal_backend") {
 		t.Errorf("got %v", err)
 	}
 	select {

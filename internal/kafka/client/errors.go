@@ -55,9 +55,6 @@ func (e *Error) Error() string {
 	return where + ": " + e.Detail + " (" + e.Verdict.Reason + ")"
 }
 
-// Hint returns the remedy as text.
-func (e *Error) Hint() string { return e.Remedy().String() }
-
 // Remedy returns what to do.
 func (e *Error) Remedy() *problem.Remedy { return e.Verdict.Hint }
 
@@ -116,9 +113,6 @@ func (e *StalledError) Error() string { return ErrorText(e.Err) }
 
 // Unwrap returns the cause.
 func (e *StalledError) Unwrap() error { return e.Err }
-
-// Hint returns the remedy as text.
-func (e *StalledError) Hint() string { return e.Remedy().String() }
 
 // Remedy returns what to do. It does not advise waiting, because the error has already lasted.
 func (e *StalledError) Remedy() *problem.Remedy {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/segmentio/kafka-go"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 func TestHintVariants(t *testing.T) {
@@ -18,7 +20,7 @@ func TestHintVariants(t *testing.T) {
 		"a single replica":                {ClassifyCode(kafka.NotEnoughReplicas).WithReplicas(Replicas{Single: true}).Hint.String(), "only one replica", "start"},
 		"a hint without followers":        {ClassifyCode(kafka.MessageSizeTooLarge).WithReplicas(lagging).Hint.String(), "max.message.bytes", "brokers 1"},
 		"hidden records":                  {HiddenRecords(lagging).Hint.String(), "start brokers 1, 3, or lower", anyFollowers},
-		"a stalled read":                  {(&StalledError{kafka.OffsetNotAvailable}).Hint(), "start " + anyFollowers, "no action"},
+		"a stalled read":                  {problem.Hint(&StalledError{kafka.OffsetNotAvailable}), "start " + anyFollowers, "no action"},
 		"a silent advertised broker":      {Classify(os.ErrDeadlineExceeded).WithAdvertised(addrs).Hint.String(), "kafka:9092: " + silentBroker, wrongListener},
 		"a closed advertised broker":      {Classify(io.EOF).WithAdvertised(addrs).Hint.String(), "kafka:9092: start", silentBroker},
 		"a routine disconnect":            {Classify(io.EOF).AsRoutineDisconnect().Hint.String(), "If this persists: check that kafka.tls", "if this persists"},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -63,11 +64,7 @@ func TwoLines(err error) string {
 	if err == nil {
 		return "no error"
 	}
-	hint := ""
-	if h, ok := err.(interface{ Hint() string }); ok {
-		hint = h.Hint()
-	}
-	return fmt.Sprintf("error: %s\nhint: %s", err, hint)
+	return fmt.Sprintf("error: %s\nhint: %s", err, problem.Hint(err))
 }
 
 // Value returns the result of a query with one row and one column.
