@@ -50,7 +50,7 @@ var mayImport = map[string][]string{
 
 	"internal/base/cli":          {"internal/base/logging", "internal/base/problem"},
 	"internal/base/ctxlock":      {},
-	"internal/base/failpoint":    {},
+	"internal/base/failpoint":    {"internal/base/problem"},
 	"internal/base/keystore":     {"internal/base/shell"},
 	"internal/base/logging":      {"internal/base/problem"},
 	"internal/base/overwrite":    {},

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 // Env is the environment variable that arms points.
@@ -80,19 +82,13 @@ func parseSpec(text string) (s spec, why string) {
 	return s, ""
 }
 
-// SpecError says what is wrong with the variable.
-type SpecError struct{ Entry, Reason string }
-
-func bad(entry, reason string) error { return &SpecError{entry, reason} }
-
-func (e *SpecError) Error() string { return fmt.Sprintf("%s: %q: %s", Env, e.Entry, e.Reason) }
-
-// Hint says what is right.
-func (e *SpecError) Hint() string {
+// bad returns the error for an entry of the variable. Its hint says what is right.
+func bad(entry, reason string) error {
 	var names []string
 	for _, p := range Points() {
 		names = append(names, p.Name)
 	}
-	return "write point=crash, point=stall, point=stall:FILE or point=fail, each with @N for the Nth time only, separated by semicolons; points: " +
+	hint := "write point=crash, point=stall, point=stall:FILE or point=fail, each with @N for the Nth time only, separated by semicolons; points: " +
 		strings.Join(names, ", ")
+	return problem.New(fmt.Sprintf("%s: %q: %s", Env, entry, reason), hint)
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/walpost/walpost/internal/base/problem"
 )
 
 func TestParse(t *testing.T) {
@@ -61,8 +63,7 @@ func TestParseRefuses(t *testing.T) {
 		if err.Error() != want {
 			t.Errorf("%q:\n got %s\nwant %s", text, err, want)
 		}
-		hint, ok := err.(interface{ Hint() string })
-		if !ok || !strings.Contains(hint.Hint(), "relay.drained") {
+		if !strings.Contains(problem.Hint(err), "relay.drained") {
 			t.Errorf("%q: the hint does not name the points", text)
 		}
 	}
