@@ -195,7 +195,7 @@ func listGonePartitions(ctx context.Context, conn *pgx.Conn, slot string, tables
 		hasOlderRow := false
 		if p.Emptied && p.PublishedBefore != "" {
 			hasOlderRow, err = findOutboxRow(ctx, conn, p.Root, bind("partitionHasOlderRow", args{"partition": p.Name, "xid": p.PublishedBefore}))
-			if ignoreNoStore(err) != nil {
+			if IgnoreNoStore(err) != nil {
 				return nil, err
 			}
 		}

@@ -129,7 +129,7 @@ func (s *Store) closeOnDeclaration(ctx context.Context, conn *pgx.Conn, gaps []G
 		Reason: "gap " + OnDeclaration, Plan: column(gaps, func(g *Gap) string { return fmt.Sprintf("close gap %d", g.ID) }),
 	}
 	log := func(outcome string) error {
-		return ignoreNoStore(pg.Savepoint(ctx, conn, func() error { return entry.Log(ctx, conn, outcome) }))
+		return IgnoreNoStore(pg.Savepoint(ctx, conn, func() error { return entry.Log(ctx, conn, outcome) }))
 	}
 	if err := log(""); err != nil {
 		return err

@@ -95,7 +95,7 @@ type Successor struct {
 // SuccessorOf returns the slot that has published the tables of a slot from a position on.
 func SuccessorOf(ctx context.Context, conn *pgx.Conn, slot string, from pglogrepl.LSN) (s Successor, err error) {
 	s, err = oneOrZero[Successor](ctx, conn, bind("findSuccessor", args{"slot": slot, "from": from.String()}))
-	return s, ignoreNoStore(err)
+	return s, IgnoreNoStore(err)
 }
 
 // TakeBack gives a recreated slot the quarantine of its successor, unless that is among existing. from is where the

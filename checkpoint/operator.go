@@ -99,7 +99,7 @@ func ReplayRuns(ctx context.Context, db Executor) (map[string]bool, error) {
 	runs := make(map[string]bool)
 	for _, q := range []query{bind("listSavedReplays", nil), bind("listLoggedReplays", nil)} {
 		names, err := all[string](ctx, db, q)
-		if ignoreNoStore(err) != nil {
+		if IgnoreNoStore(err) != nil {
 			return nil, err
 		}
 		for _, name := range names {

@@ -106,7 +106,7 @@ func (s *Store) unplace(ctx context.Context, conn *pgx.Conn, q *Quarantined) err
 	if !q.Row {
 		return nil
 	}
-	return ignoreNoStore(pg.Savepoint(ctx, conn, func() error {
+	return IgnoreNoStore(pg.Savepoint(ctx, conn, func() error {
 		return s.write(ctx, conn, s.bind("unplacePieces", args{"commit_lsn": was.Commit.String(), "ordinal": int64(was.Ordinal), "new_ordinal": int64(q.Ordinal)}))
 	}))
 }

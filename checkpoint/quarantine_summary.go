@@ -119,7 +119,7 @@ func ReadQuarantine(ctx context.Context, db Executor, slot string) (*QuarantineS
 		return q, err
 	}
 	pieces, err := one[struct{ Bytes, MessageBytes int64 }](ctx, db, bind("sumPieces", args{"slot": slot}))
-	if ignoreNoStore(err) != nil {
+	if IgnoreNoStore(err) != nil {
 		return nil, err
 	}
 	q.Bytes += pieces.Bytes

@@ -119,7 +119,7 @@ func (s *Store) stageValues(ctx context.Context, conn *pgx.Conn, list []Quaranti
 		return false, nil
 	}
 	if err := s.write(ctx, conn, s.bind("deleteStagedValues", nil)); err != nil { // an earlier attempt may have left some
-		return false, ignoreNoStore(err)
+		return false, IgnoreNoStore(err)
 	}
 	for i := range list {
 		if len(list[i].Value) <= wholeValueBytes {
@@ -136,7 +136,7 @@ func (s *Store) stageValues(ctx context.Context, conn *pgx.Conn, list []Quaranti
 }
 
 func (s *Store) deleteUnusedPieces(ctx context.Context, conn *pgx.Conn) error {
-	return ignoreNoStore(s.bind("deleteUnusedPieces", nil).exec(ctx, conn))
+	return IgnoreNoStore(s.bind("deleteUnusedPieces", nil).exec(ctx, conn))
 }
 
 // RowMissing is the reason of an event that is kept by reference, and whose value the outbox no longer yields.

@@ -144,7 +144,7 @@ func (q query) affected(ctx context.Context, db Executor) (n int64, err error) {
 
 // execIfUsable is exec for a statement that is skipped if its table is missing, outdated or forbidden.
 func (q query) execIfUsable(ctx context.Context, conn *pgx.Conn) error {
-	return ignoreNoStore(pg.Savepoint(ctx, conn, func() error { return q.exec(ctx, conn) }))
+	return IgnoreNoStore(pg.Savepoint(ctx, conn, func() error { return q.exec(ctx, conn) }))
 }
 
 // inquire calls f as pg.Inquire does, for a statement that uses functions or views which the server may refuse.
@@ -255,7 +255,8 @@ func classify(err error) error {
 	return err
 }
 
-func ignoreNoStore(err error) error {
+// IgnoreNoStore returns nil for an ErrNoStore, and otherwise err.
+func IgnoreNoStore(err error) error {
 	if errors.Is(err, ErrNoStore) {
 		return nil
 	}

@@ -27,7 +27,7 @@ func Begin(ctx context.Context, conn *pgx.Conn, slot, systemID string, create fu
 	if err == nil {
 		err = bind("inheritInstallation", args{"slot": slot}).exec(ctx, conn)
 	}
-	if ignoreNoStore(err) != nil {
+	if IgnoreNoStore(err) != nil {
 		return 0, pg.Describe(err)
 	}
 	return lsn, nil
@@ -119,7 +119,7 @@ func SkipWAL(ctx context.Context, conn *pgx.Conn, slot string, from pglogrepl.LS
 
 // NotePublication stores the fingerprint of the publication for which a slot was created. Save keeps it current.
 func NotePublication(ctx context.Context, conn *pgx.Conn, slot, publication string) error {
-	return ignoreNoStore(bind("saveFirstPublication", args{"slot": slot, "mark": publication}).exec(ctx, conn))
+	return IgnoreNoStore(bind("saveFirstPublication", args{"slot": slot, "mark": publication}).exec(ctx, conn))
 }
 
 // NoteUnpublished appends a JSON list to the fingerprint's catalog.Published.Unpublished. It needs no claim.
@@ -200,7 +200,7 @@ func NoteUndecided(ctx context.Context, conn *pgx.Conn, slot string) error {
 
 // NoteUndecided is the function of that name for a relay. It does nothing if the role may not write the checkpoint.
 func (s *Store) NoteUndecided(ctx context.Context) error {
-	return ignoreNoStore(s.do(ctx, "record that rows are older than the slot", func(ctx context.Context, conn *pgx.Conn) error {
+	return IgnoreNoStore(s.do(ctx, "record that rows are older than the slot", func(ctx context.Context, conn *pgx.Conn) error {
 		return NoteUndecided(ctx, conn, s.slot)
 	}))
 }

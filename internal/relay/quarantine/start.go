@@ -105,10 +105,7 @@ func (s *Starter) requireEmpty(ctx context.Context) error {
 	if checkpoint.IsOutdated(err) {
 		return s.term.CheckHidden(ctx, err)
 	}
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		return nil
-	}
-	return err
+	return checkpoint.IgnoreNoStore(err)
 }
 
 func (s *Starter) sinkOptions(entries *checkpoint.InQuarantine) sink.Quarantine {

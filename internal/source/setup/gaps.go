@@ -95,7 +95,7 @@ func (a *applier) reportGaps(ctx context.Context) error {
 func (a *applier) recordSlotGap(ctx context.Context, systemID string) (bool, error) {
 	last, from, err := a.resumeCheckpoint(ctx, systemID)
 	if err != nil || !last.Known() {
-		return false, failed("read the checkpoint", optional(err))
+		return false, failed("read the checkpoint", checkpoint.IgnoreNoStore(err))
 	}
 	otherCluster := systemID != "" && last.SystemID != "" && systemID != last.SystemID
 	if otherCluster && last.LSN == 0 {
@@ -172,5 +172,5 @@ func (a *applier) recordOlderRows(ctx context.Context) error {
 		return nil
 	}
 	err := checkpoint.NoteUndecided(ctx, a.primary, a.names()[0])
-	return failed("record that rows are older than the "+kind(a.Slot), optional(err))
+	return failed("record that rows are older than the "+kind(a.Slot), checkpoint.IgnoreNoStore(err))
 }

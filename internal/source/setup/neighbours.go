@@ -40,7 +40,7 @@ func (c *Conn) neighbours(ctx context.Context, name string, tables []catalog.Tab
 	}
 	found, err := checkpoint.Neighbours(ctx, c.primary, name, oids, names)
 	if err != nil || len(found) == 0 {
-		return nil, failed("check for other slots of these tables", optional(err))
+		return nil, failed("check for other slots of these tables", checkpoint.IgnoreNoStore(err))
 	}
 	sources, err := c.sources(ctx)
 	list := make([]neighbour, len(found))
@@ -65,7 +65,7 @@ func lastTopic(ctx context.Context, conn *pgx.Conn, name string) (topic string, 
 		return err
 	})
 	topic, _ = stored.ParseRouting(topic) // with another map, the unlisted values still share their topics
-	return topic, failed("read the topic template", optional(err))
+	return topic, failed("read the topic template", checkpoint.IgnoreNoStore(err))
 }
 
 // sources returns the names of all slots and cursors.
@@ -78,7 +78,7 @@ func (c *Conn) sources(ctx context.Context) (all []string, err error) {
 		all = append(all, names...)
 	}
 	cursors, err := checkpoint.Cursors(ctx, c.primary)
-	return append(all, cursors...), failed("check for cursors", optional(err))
+	return append(all, cursors...), failed("check for cursors", checkpoint.IgnoreNoStore(err))
 }
 
 // adoptQuarantines takes over the quarantines of dropped neighbours, and amends the note of the slot or cursor. A

@@ -2,7 +2,6 @@ package setup
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -84,15 +83,7 @@ func readCheckpoint(ctx context.Context, conn *pgx.Conn, name string) (c *checkp
 		c, err = checkpoint.Read(ctx, conn, name)
 		return err
 	})
-	return c, failed("read the checkpoint", optional(err))
-}
-
-// optional drops the error that walpost's tables are missing or unreadable.
-func optional(err error) error {
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		return nil
-	}
-	return err
+	return c, failed("read the checkpoint", checkpoint.IgnoreNoStore(err))
 }
 
 // markDatabase records the operator's word that the database is a clone or the original. That must precede the
