@@ -40,8 +40,6 @@ type KafkaFacts struct {
 	Configs                       map[string]string
 }
 
-const kafkaAdministrator = "Kafka administrator"
-
 // kafkaCheck judges one cluster.
 type kafkaCheck struct {
 	checkWriter
@@ -119,7 +117,7 @@ func (c *kafkaCheck) broker(b kafkafacts.Broker) {
 			item.problem(health.Fail, b.Err)
 		}
 	}
-	c.item("broker_certificate", b.Address).by(kafkaAdministrator).certificate(b.Chain, c.Now, diagnose.RenewBroker)
+	c.item("broker_certificate", b.Address).by(health.ByKafka).certificate(b.Chain, c.Now, diagnose.RenewBroker)
 }
 
 // tool starts a command line of one of Kafka's tools.
@@ -157,7 +155,7 @@ func deniedOn(a kafkafacts.Access) string {
 
 // optionalACL judges an ACL without which the relay runs with less protection.
 func (c *kafkaCheck) optionalACL(code string, access kafkafacts.Access, operation, resource, flag, consequence string) {
-	item, fix := c.item(code, "").by(kafkaAdministrator), c.allow("--resource-pattern-type prefixed "+flag+" walpost-", operation)
+	item, fix := c.item(code, "").by(health.ByKafka), c.allow("--resource-pattern-type prefixed "+flag+" walpost-", operation)
 	switch {
 	case !access.Known():
 		item.add(health.Warn, fmt.Sprintf("the brokers do not show whether %s on %s is allowed; without it, %s", operation, resource, consequence), fix)
@@ -201,7 +199,7 @@ func (c *kafkaCheck) topics() {
 	for _, t := range c.Topics {
 		failures := c.Count(health.Fail)
 		c.topicACL(t, c.failure(t.Name, sink.TopicDenied))
-		switch item := c.item("topic", t.Name).by(kafkaAdministrator); {
+		switch item := c.item("topic", t.Name).by(health.ByKafka); {
 		case t.Hidden:
 			item.skip()
 		case t.Err != nil:
@@ -233,7 +231,7 @@ func (c *kafkaCheck) partitioner(topic string) {
 }
 
 func (c *kafkaCheck) topicACL(t kafkafacts.Topic, failure health.Severity) {
-	item, resource := c.item("topic_acl", t.Name).by(kafkaAdministrator), "--topic "+shell.Quote(t.Name)
+	item, resource := c.item("topic_acl", t.Name).by(health.ByKafka), "--topic "+shell.Quote(t.Name)
 	if !t.Write.Known() {
 		item.add(health.Warn, "the brokers do not report which operations are allowed", c.tool("kafka-acls")+" --list --resource-pattern-type match "+resource)
 		return

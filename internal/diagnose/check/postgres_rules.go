@@ -95,10 +95,7 @@ type PostgresFacts struct {
 	OtherReaders error // other slots may receive the rows of walpost's tables
 }
 
-const (
-	checkAdministrator = "database administrator"
-	checkTableOwner    = "table owner"
-)
+const checkAdministrator = "database administrator"
 
 // outcome reports the error or the warnings, and returns true if the caller has to write the line.
 func (i checkItem) outcome(o Outcome) (clean bool) {
@@ -192,7 +189,7 @@ func (f *PostgresFacts) checkRouting(item checkItem) {
 func (f *PostgresFacts) checkOutbox(w *checkWriter) {
 	if !f.Messages {
 		names := words.FirstNames(f.TableNames)
-		if item := w.item("table", "").by(checkTableOwner); item.outcome(f.Tables) {
+		if item := w.item("table", "").by(health.ByOwner); item.outcome(f.Tables) {
 			item.pass("found %s", names)
 		}
 		if item := w.item("mapping", ""); item.outcome(f.Mapping) {
@@ -200,7 +197,7 @@ func (f *PostgresFacts) checkOutbox(w *checkWriter) {
 		}
 		f.checkRouting(w.item("routing", ""))
 	}
-	item := w.item("privileges", "").by(checkTableOwner)
+	item := w.item("privileges", "").by(health.ByOwner)
 	if !item.outcome(f.Privileges) {
 		return
 	}
@@ -228,7 +225,7 @@ func (f *PostgresFacts) checkObject(item checkItem, o Object) {
 		command = walpost.InitCreateTable
 	}
 	if !f.MayInit {
-		item, command = item.by(checkTableOwner), command.And(walpost.InitGrantRelay.With(f.Role))
+		item, command = item.by(health.ByOwner), command.And(walpost.InitGrantRelay.With(f.Role))
 	}
 	switch {
 	case o.Statement != "" && !f.MayInit:

@@ -35,7 +35,7 @@ func (f Guards) check(w *checkWriter) {
 		w.item(code, "").problem(health.Warn, f.Err)
 	}
 	for _, g := range f.Tables {
-		item := w.item(code, g.Table).by(checkTableOwner)
+		item := w.item(code, g.Table).by(health.ByOwner)
 		target := g.Table
 		if len(g.Columns) > 0 {
 			target += " (" + strings.Join(g.Columns, ", ") + ")"
@@ -58,7 +58,7 @@ func (f Guards) check(w *checkWriter) {
 		}
 	}
 	for _, outbox := range f.Unused {
-		w.item(code, outbox).by(checkTableOwner).advise(health.Fail,
+		w.item(code, outbox).by(health.ByOwner).advise(health.Fail,
 			fmt.Sprintf("outbox %s has the trigger of require-event, but the guarded table or its triggers are missing", outbox),
 			reinstallOrRemove)
 	}
