@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/base/walpost"
@@ -142,7 +143,7 @@ func retryCommand(r checkpoint.QuarantineReason) walpost.Command {
 func ExplainReason(r checkpoint.QuarantineReason) (why string, hint *problem.Remedy) {
 	why, hint = Meaning(&r), Remedy(r)
 	if now := r.Obstacle; now != nil && (r.Reason != sink.TopicMissing || !now.Is(stored.TopicNotCreated)) { // the first reason may be mended
-		why, hint = "they cannot be sent now: "+oneLine(now.Cause()), now.Remedy().Then("these events are then published automatically")
+		why, hint = "they cannot be sent now: "+cli.SingleSpaced(now.Cause()), now.Remedy().Then("these events are then published automatically")
 	}
 	if r.Reason == sink.PartitionerUndecided && r.HasOffsets { // the stored hint may be older than the first write
 		hint = placement.KeepDefaultHint.Then("these events are then published automatically")
@@ -195,12 +196,12 @@ func Meaning(r *checkpoint.QuarantineReason) string {
 	why := r.Refusal.Cause()
 	if text, ok := meanings[r.Reason]; ok {
 		if (r.Reason == health.NotMappable || r.Reason == health.SchemaRefused || r.Reason == stored.TableUnfit) && why != "" { // the code stands for many causes
-			text += ", for example " + oneLine(why)
+			text += ", for example " + cli.SingleSpaced(why)
 		}
 		return text + " (" + r.Reason + ")"
 	}
 	if why != "" {
-		return oneLine(why)
+		return cli.SingleSpaced(why)
 	}
 	return r.Reason
 }
@@ -222,7 +223,7 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 		return hint
 	case sink.TopicMissing:
 		if latest := cmp.Or(r.Obstacle, r.Refusal); latest.Is(stored.TopicNotCreated) { // the relay has tried, and an operator may fail in the same way
-			return latest.Remedy().Prefix("%s; ", oneLine(latest.Cause())).
+			return latest.Remedy().Prefix("%s; ", cli.SingleSpaced(latest.Cause())).
 				Then("the events are published automatically once the topic exists").
 				Or("Changing the template does not reroute them: %q moves them; run it before newer events go to TOPIC", walpost.ReplaceTopic.With(r.Topic))
 		}

@@ -13,8 +13,6 @@ import (
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
-
 // Holder names the session that has the slot.
 func Holder(i *slot.Info) string {
 	text := "PID unknown"

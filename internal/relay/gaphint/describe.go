@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/pg/stored"
 )
 
@@ -65,10 +66,7 @@ func DescribeClosed(c checkpoint.Closed) string {
 }
 
 func summarize(events int64, from time.Time) string {
-	text := fmt.Sprintf("the backfill published %d events", events)
-	if events == 1 {
-		text = "the backfill published 1 event"
-	}
+	text := "the backfill published " + words.Plural(events, "event")
 	if !from.IsZero() {
 		text += " from " + from.UTC().Format(time.RFC3339) + " on (older rows were skipped by --from)"
 	}
