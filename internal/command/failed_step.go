@@ -31,23 +31,18 @@ func KafkaStep(k *client.Client, step string, err error) error {
 func (a *App) NameServer(err error, postgres string, brokers []string) error {
 	server, cluster := "PostgreSQL at "+postgres, "Kafka at "+strings.Join(brokers, ",")
 	switch {
-	case err == nil, has[stepError](err), pg.IsConnectError(err), errors.Is(err, context.Canceled):
+	case err == nil, errors.As(err, new(stepError)), pg.IsConnectError(err), errors.Is(err, context.Canceled):
 		return err
 	case client.IsKafkaError(err):
 		server = cluster
 		err = &problem.Error{Text: client.ErrorText(err), Fix: problem.RemedyOr(err, client.Classify(err).Hint), Err: err}
-	case pg.SQLState(err) != "", pgconn.Timeout(err), errors.Is(err, pgconn.ErrConnClosed), has[*pg.Error](err) && pg.IsPassing(err):
+	case pg.SQLState(err) != "", pgconn.Timeout(err), errors.Is(err, pgconn.ErrConnClosed), errors.As(err, new(*pg.Error)) && pg.IsPassing(err):
 	case !errors.Is(err, context.DeadlineExceeded):
 		return err
 	case len(brokers) > 0:
 		server += " or " + cluster
 	}
 	return stepError{fmt.Errorf("%w (during %s, %s)", err, a.Command, server)}
-}
-
-func has[E error](err error) bool {
-	_, ok := errors.AsType[E](err)
-	return ok
 }
 
 // nameServer is NameServer with the session's servers.

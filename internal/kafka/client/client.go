@@ -77,7 +77,7 @@ const DefaultRequestTimeout = 10 * time.Second
 
 // CloseIdle closes the connections; those in use close when their request ends. The client stays usable,
 // and its next request connects again.
-func (c *Client) CloseIdle() { c.conns.closeIdle() }
+func (c *Client) CloseIdle() { c.conns.current.Load().CloseIdleConnections() }
 
 // Timing holds the retry intervals and limits. Tests shorten them.
 type Timing struct {

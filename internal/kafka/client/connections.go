@@ -92,8 +92,6 @@ func (c *connections) roundTrip(ctx context.Context, request kafka.Request) (res
 	return response, err
 }
 
-func (c *connections) closeIdle() { c.current.Load().CloseIdleConnections() }
-
 // replace switches to a new transport that bootstraps from addrs. The caller holds c.mu.
 func (c *connections) replace(addrs []string) {
 	c.current.Swap(newTransport(c.newLibraryTransport(c.timeout), addrs)).CloseIdleConnections()

@@ -63,7 +63,7 @@ func (o *observer) readPolling(ctx context.Context) (err error) {
 func (o *observer) readEarlierPolling(ctx context.Context, t catalog.Table) error {
 	s := &o.polling
 	mayHaveRows := func(condition string) (found bool) {
-		err := o.primary.QueryRow(ctx, "select exists (select from "+quoted(t)+" where "+condition+")").Scan(&found)
+		err := o.primary.QueryRow(ctx, "select exists (select from "+t.Quoted()+" where "+condition+")").Scan(&found)
 		return found || err != nil // the role may lack SELECT
 	}
 	switch {

@@ -158,8 +158,8 @@ const MostOlder = 1000
 func (a *applier) countRows(ctx context.Context) (total int) {
 	for _, t := range a.Tables {
 		var rows int
-		sql := fmt.Sprintf("select count(*) from (select from %s limit %d) r", quoted(t), MostOlder+1)
-		if pg.MayRead(ctx, a.primary, quoted(t)) == nil && a.primary.QueryRow(ctx, sql).Scan(&rows) == nil {
+		sql := fmt.Sprintf("select count(*) from (select from %s limit %d) r", t.Quoted(), MostOlder+1)
+		if pg.MayRead(ctx, a.primary, t.Quoted()) == nil && a.primary.QueryRow(ctx, sql).Scan(&rows) == nil {
 			total += rows
 		}
 	}

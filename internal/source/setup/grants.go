@@ -163,7 +163,7 @@ func (p *planner) ormGrant(t catalog.Table, role string) string {
 	if len(columns) > 0 {
 		privileges += ", insert (" + strings.Join(columns, ", ") + ")"
 	}
-	return "grant " + privileges + " on " + quoted(t) + " to " + pg.QuoteIdent(role)
+	return "grant " + privileges + " on " + t.Quoted() + " to " + pg.QuoteIdent(role)
 }
 
 func grantStep(name, role string, sql []string) Step {

@@ -20,7 +20,7 @@ func MigrationScript(d Desired) (string, error) {
 	}
 	var scripts []string
 	for _, t := range d.Tables {
-		script, err := OutboxScript(outbox.SchemaOptions{Table: quoted(t), Payload: d.Payload, CheckByTrigger: d.CheckByTrigger})
+		script, err := OutboxScript(outbox.SchemaOptions{Table: t.Quoted(), Payload: d.Payload, CheckByTrigger: d.CheckByTrigger})
 		if err != nil {
 			return "", err
 		}

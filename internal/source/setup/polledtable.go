@@ -48,9 +48,9 @@ const beforeAll = "3"
 // addColumnSQL adds the column tx without rewriting the table.
 func (t polledTable) addColumnSQL() string {
 	lacks := "select where not exists (select from pg_attribute where attrelid = " + regclass(t.Table) + " and attname = 'tx')"
-	add := "alter table " + quoted(t.Table) + " add column if not exists tx xid8 not null default '" + beforeAll + "';\n" +
-		"    alter table " + quoted(t.Table) + " alter column tx set default pg_current_xact_id()"
-	return pg.DoBlock("walpost", fmt.Sprintf(briefLockSQL, quoted(t.Table), lacks, add))
+	add := "alter table " + t.Table.Quoted() + " add column if not exists tx xid8 not null default '" + beforeAll + "';\n" +
+		"    alter table " + t.Table.Quoted() + " alter column tx set default pg_current_xact_id()"
+	return pg.DoBlock("walpost", fmt.Sprintf(briefLockSQL, t.Table.Quoted(), lacks, add))
 }
 
 // missingIndexesSQL lists the indexes that the table lacks, by the rules of poll.Columns.
@@ -93,7 +93,7 @@ func (t polledTable) addIndexesSQL() string {
     loop
       execute format('create %s on %s (%I)', missing.kind, missing.outbox, missing.col);
     end loop`
-	return pg.DoBlock("walpost", fmt.Sprintf(briefLockSQL, quoted(t.Table), t.missingIndexesSQL(), create))
+	return pg.DoBlock("walpost", fmt.Sprintf(briefLockSQL, t.Table.Quoted(), t.missingIndexesSQL(), create))
 }
 
 // migrationsPage explains how to prepare a table for the script.
@@ -121,8 +121,8 @@ func (p *planner) planTxColumn(t catalog.Table, step *Step) {
 	if p.script {
 		const risk = "if the table has rows and lacks the indexes for polling, this script blocks writes and reads while it builds them"
 		const advice = "to avoid that, first run these one by one (for partitions, or if seq is unique, see " + migrationsPage + "):"
-		warning := newError(catalog.ErrTable, risk, advice+fmt.Sprintf(strings.ReplaceAll(concurrentSQL, "\n ", ""), quoted(t)))
-		comment := "Warning: " + risk + ";\n" + advice + fmt.Sprintf(concurrentSQL, quoted(t))
+		warning := newError(catalog.ErrTable, risk, advice+fmt.Sprintf(strings.ReplaceAll(concurrentSQL, "\n ", ""), t.Quoted()))
+		comment := "Warning: " + risk + ";\n" + advice + fmt.Sprintf(concurrentSQL, t.Quoted())
 		p.add(Step{phase: preparing, Warning: warning, comment: comment})
 	}
 }

@@ -149,7 +149,7 @@ func (d Desired) asksInScript() bool {
 func (d Desired) scriptOlderRows(name, isNew string) string {
 	body := "declare has_rows boolean; owned boolean; begin\n" + isNew + ";\nif found then"
 	for _, t := range d.Tables {
-		body += fmt.Sprintf(olderRowsSQL, regclass(t), quoted(t), pg.QuoteLiteral(name))
+		body += fmt.Sprintf(olderRowsSQL, regclass(t), t.Quoted(), pg.QuoteLiteral(name))
 	}
 	const why = "-- If the outbox already has rows, \"walpost status\" asks whether to publish them, and cleanup keeps them until then.\n"
 	return why + pg.DoBlock("walpost", body+"\nend if; end")

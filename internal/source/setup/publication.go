@@ -157,7 +157,7 @@ func (s publicationState) refusal(d Desired, used bool) error {
 		e.Fix = problem.SQL(alter + " set (publish = 'insert')").Warn(", or choose another name with --publication")
 	case len(s.others) > 0 && !d.Patterns: // a tenant that was renamed out of the pattern stays in the publication
 		e.Text += "publishes tables that are not configured as outboxes: " + strings.Join(catalog.TableNames(s.others), ", ")
-		e.Fix = problem.SQL(alter + " drop table " + quoted(s.others[0])).
+		e.Fix = problem.SQL(alter + " drop table " + s.others[0].Quoted()).
 			Warn(", name them with --table, or choose another name with --publication")
 	default:
 		return nil

@@ -104,7 +104,7 @@ func MarkIndexWarnings(ctx context.Context, conn *pgx.Conn, t catalog.Table, mar
 		return nil, err
 	}
 	var unindexed []string
-	err = conn.QueryRow(ctx, withoutMarkIndexSQL, quoted(t), columns.Number, markColumn).Scan(&unindexed)
+	err = conn.QueryRow(ctx, withoutMarkIndexSQL, t.Quoted(), columns.Number, markColumn).Scan(&unindexed)
 	if err != nil || len(unindexed) == 0 {
 		return nil, failed("check the indexes of "+t.String(), err)
 	}
@@ -118,7 +118,7 @@ func markIndexWarning(t catalog.Table, columns poll.Outbox, markColumn string, u
 		hint += fmt.Sprintf("; repeat that for the other partitions (%d more)", len(unindexed)-1)
 	}
 	if columns.Partitioned { // its own index cannot be built concurrently, but adopts those of the partitions
-		hint += "; then, for future partitions: create index on " + quoted(t) + definition
+		hint += "; then, for future partitions: create index on " + t.Quoted() + definition
 	}
 	text := fmt.Sprintf("table %s has no index of its unmarked rows by %s, so every poll may read the whole table", t, columns.Number)
 	return newError(catalog.ErrTable, text, hint)

@@ -11,8 +11,7 @@ import (
 // lockTimeoutSQL limits how long a running relay or consumer waits behind an upgrade of its tables.
 const lockTimeoutSQL = "set local lock_timeout = '5s'"
 
-func quoted(t catalog.Table) string   { return pg.QuoteQualified(t.Schema, t.Name) }
-func regclass(t catalog.Table) string { return pg.QuoteLiteral(quoted(t)) + "::regclass" }
+func regclass(t catalog.Table) string { return pg.QuoteLiteral(t.Quoted()) + "::regclass" }
 
 func findTableSQL(name string) string {
 	return "select where to_regclass(" + pg.QuoteLiteral(name) + ") is not null"

@@ -94,9 +94,9 @@ func (p *planner) createTableSQL(t catalog.Table) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := outbox.SchemaOptions{Parts: outbox.Table, Table: quoted(t), Payload: p.payload(), CheckByTrigger: p.CheckByTrigger}
+	options := outbox.SchemaOptions{Parts: outbox.Table, Table: t.Quoted(), Payload: p.payload(), CheckByTrigger: p.CheckByTrigger}
 	create, err := outbox.Statements(options)
-	return slices.Concat(p.needSchema(), guard, p.unless(findTableSQL(quoted(t)), create...)), err
+	return slices.Concat(p.needSchema(), guard, p.unless(findTableSQL(t.Quoted()), create...)), err
 }
 
 // needSchema returns the statement that creates the schema walpost, unless that exists or is planned.
