@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kfake"
 
@@ -193,18 +194,13 @@ func (d *demonstration) drop(ctx context.Context, conn *pgx.Conn, statements []s
 		errs = append(errs, fmt.Errorf("drop slot %s: %w", d.names.slot, err))
 	}
 	for _, statement := range statements {
-		if _, err := conn.Exec(ctx, statement); err != nil && pg.SQLState(err) != dependentObjects && pg.SQLState(err) != noSuchSchema {
+		// These SQLSTATEs mean that there is nothing for us to drop.
+		if _, err := conn.Exec(ctx, statement); err != nil && pg.SQLState(err) != pgerrcode.DependentObjectsStillExist && pg.SQLState(err) != pgerrcode.InvalidSchemaName {
 			errs = append(errs, fmt.Errorf("%s: %w", statement, err))
 		}
 	}
 	return errors.Join(errs...)
 }
-
-// SQLSTATEs that mean that there is nothing for us to drop.
-const (
-	dependentObjects = "2BP01"
-	noSuchSchema     = "3F000"
-)
 
 func (d *demonstration) withPostgres(ctx context.Context, f func(*pgx.Conn) error) error {
 	conn, err := pg.Connect(ctx, d.conn, application)
