@@ -13,8 +13,9 @@ import (
 
 // TopicChange is a change of a slot's topic template.
 type TopicChange struct {
-	From, To string
-	At       time.Time
+	From string    `json:"from"`
+	To   string    `json:"to"`
+	At   time.Time `json:"at"`
 }
 
 // readTopicChange returns the change in a result with the column checkpoint.topic, or nil.

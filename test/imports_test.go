@@ -141,7 +141,7 @@ var mayImport = map[string][]string{
 		"slot/catalog",
 	},
 	"internal/command/statuscmd": {
-		"internal/command", "internal/config", "internal/diagnose", "internal/pg", "internal/relay/gaphint", "internal/relay/health",
+		"checkpoint", "internal/command", "internal/config", "internal/diagnose", "internal/pg", "internal/relay/gaphint", "internal/relay/health",
 		"internal/source/startup", "slot", "slot/catalog",
 	},
 	"internal/command/takeovercmd": {

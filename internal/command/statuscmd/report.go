@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
@@ -21,18 +22,18 @@ type statusReport struct {
 	At     time.Time `json:"at"`     // by PostgreSQL's clock
 	Source string    `json:"source"` // instance, or postgres when none answered
 	reportHealth
-	Relay       *reportRelay          `json:"relay"`
-	Slot        reportSlot            `json:"slot"`
-	WAL         command.GuardReport   `json:"wal_guard"`
-	Publication reportPublication     `json:"publication"`
-	Gaps        []diagnose.Gap        `json:"gaps"`
-	Quarantine  *reportQuarantine     `json:"quarantine"` // null: there is none
-	Server      reportServer          `json:"server"`
-	Maintenance *diagnose.Maintenance `json:"maintenance"`          // null: none is announced
-	KafkaOnly   int64                 `json:"kafka_only_events"`    // published, and lost by the database
-	Standbys    []reportStandby       `json:"standbys"`             // standbys that the DSN names
-	Topics      *reportTopics         `json:"topics_changed"`       // null: not within a week
-	Older       bool                  `json:"older_rows_undecided"` // init has found rows from before the slot
+	Relay       *reportRelay            `json:"relay"`
+	Slot        reportSlot              `json:"slot"`
+	WAL         command.GuardReport     `json:"wal_guard"`
+	Publication reportPublication       `json:"publication"`
+	Gaps        []diagnose.Gap          `json:"gaps"`
+	Quarantine  *reportQuarantine       `json:"quarantine"` // null: there is none
+	Server      reportServer            `json:"server"`
+	Maintenance *diagnose.Maintenance   `json:"maintenance"`          // null: none is announced
+	KafkaOnly   int64                   `json:"kafka_only_events"`    // published, and lost by the database
+	Standbys    []reportStandby         `json:"standbys"`             // standbys that the DSN names
+	Topics      *checkpoint.TopicChange `json:"topics_changed"`       // null: not within a week
+	Older       bool                    `json:"older_rows_undecided"` // init has found rows from before the slot
 	// Snapshot is "owed" or "running" until the initial snapshot is delivered.
 	Snapshot     diagnose.SnapshotState     `json:"snapshot,omitempty"`
 	SnapshotDone *diagnose.SnapshotProgress `json:"snapshot_progress,omitempty"`
@@ -45,12 +46,6 @@ type reportProblem struct {
 	Hint string `json:"hint"`
 	// Announced says that maintenance explains it: the exit code does not count it.
 	Announced bool `json:"announced"`
-}
-
-type reportTopics struct {
-	From string    `json:"from"`
-	To   string    `json:"to"`
-	At   time.Time `json:"at"`
 }
 
 type reportSlot struct {
@@ -126,7 +121,7 @@ func printStatus(a *command.App, cfg *config.Config, f *diagnose.Facts, found *d
 	i := f.Slot
 	r := statusReport{
 		At: f.At, Source: "postgres", reportHealth: newReportHealth(a, f, found), Relay: newReportRelay(f.Relay), Older: f.Older, Deleting: f.Deleting,
-		Snapshot: f.Snapshot, SnapshotDone: f.SnapshotDone,
+		Snapshot: f.Snapshot, SnapshotDone: f.SnapshotDone, Topics: f.TopicChange,
 		Slot: reportSlot{Slot: diagnose.SlotFrom(i)}, Maintenance: diagnose.MaintenanceFrom(f.Maintenance), WAL: command.NewGuardReport(&f.WAL),
 		Publication: reportPublication{Name: cfg.Postgres.Publication, OK: f.PublicationErr == nil && !f.Unknown(diagnose.OfPublication), Tables: catalog.TableNames(f.Tables)},
 		Server:      reportServer{Version: i.ServerVersion, InRecovery: i.InRecovery, CurrentLSN: i.CurrentLSN.String(), SystemID: words.NilIfEmpty(i.SystemID)},
@@ -134,9 +129,6 @@ func printStatus(a *command.App, cfg *config.Config, f *diagnose.Facts, found *d
 	}
 	for i := range f.Standbys {
 		r.Standbys = append(r.Standbys, newReportStandby(&f.Standbys[i]))
-	}
-	if c := f.TopicChange; c != nil {
-		r.Topics = &reportTopics{c.From, c.To, c.At}
 	}
 	if f.Relay != nil {
 		r.Source, r.Slot.LagSeconds = "instance", f.Relay.LagSeconds
