@@ -27,6 +27,6 @@ func TestPumpDoesNotWaitForTheColumnLookup(t *testing.T) {
 		return "seq"
 	})
 	if len(got) != 1 || slices.Collect(maps.Values(got))[0].Number != 7 {
-		t.Errorf("got %q, want the row from before the lookup", got)
+		t.Errorf("got %v, want the row from before the lookup", got)
 	}
 }
