@@ -118,8 +118,8 @@ func newLoader(src Sources) *loader {
 
 // note warns that a source may not say what its author meant.
 func (l *loader) note(text, hint string) {
-	if w := (Warning{Text: text, Fix: problem.Plain(hint)}); len(l.notes) < maxErrors && !slices.Contains(l.notes, w) {
-		l.notes = append(l.notes, w)
+	if len(l.notes) < maxErrors && !slices.ContainsFunc(l.notes, func(w Warning) bool { return w.Text == text }) {
+		l.notes = append(l.notes, Warning{Text: text, Fix: problem.Plain(hint)})
 		l.warn(text, hint)
 	}
 }

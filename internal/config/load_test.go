@@ -399,6 +399,15 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
+func TestWarningIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	cfg, err := inFile("topics.create: true\ntopics.configs: {a: '${UNSET}', b: '${UNSET}'}").load(t)
+	must.OK(t, err)
+	if len(cfg.Warnings) != 1 {
+		t.Errorf("got warnings %+v, want one", cfg.Warnings)
+	}
+}
+
 // TestDSNWarnings: who else can read the password, or answer in the server's place.
 func TestDSNWarnings(t *testing.T) {
 	t.Parallel()
