@@ -159,7 +159,9 @@ func (s *Store) Migrate(ctx context.Context) (before, after Schema, err error) {
 	var blocked error
 	err = s.do(ctx, "upgrade the tables", func(ctx context.Context, conn *pgx.Conn) error {
 		before, err = ReadSchema(ctx, conn)
-		if after = before; err == nil && before.Outdated() && !pg.IsPooled(s.connConfig) {
+		// Every polling relay counts as pooled. A pooler replaces the PID, and would keep the mark after the relay has exited.
+		direct := !pg.IsPooled(s.connConfig) || pg.BackendPID(conn) == int(conn.PgConn().PID())
+		if after = before; err == nil && before.Outdated() && direct {
 			err = bind("awaitConversion", nil).exec(ctx, conn)
 		}
 		if err != nil || !before.upgradable() {
@@ -178,9 +180,10 @@ func (s *Store) Migrate(ctx context.Context) (before, after Schema, err error) {
 			return err
 		}
 		if conn.PgConn().TxStatus() != 'I' { // behind a pooler, do has begun a transaction
-			return migrate()
+			err = pg.Savepoint(ctx, conn, migrate)
+		} else {
+			err = pgx.BeginFunc(ctx, conn, func(pgx.Tx) error { return migrate() })
 		}
-		err := pgx.BeginFunc(ctx, conn, func(pgx.Tx) error { return migrate() })
 		if pg.SQLState(err) == pgerrcode.ObjectInUse { // an error would end the session, and its mark
 			blocked, err = pg.Describe(err), nil
 		}

@@ -42,7 +42,7 @@ begin
   end if;
   if relays <> '{}' then
     raise object_in_use using message = 'walpost''s tables cannot be converted to version 5 while an older relay is running on them: ' || relays[1],
-      hint = 'stop all relays of this database, run "walpost init", and start the new version: see docs/upgrading.md';
+      hint = 'stop all relays of this database, run "walpost init", and start the new version. A pooler keeps the sessions of a stopped relay: see docs/upgrading.md';
   end if;
 end $$;
 

@@ -76,7 +76,7 @@ func TestStoredDoubts(t *testing.T) {
 			for _, g := range gaps {
 				b := g.Backfill
 				got[g.Detail] = doubtDecisions{b.Published, b.Outcome == checkpoint.DeclarationVoid, g.NeedsReplay(), b.Outcome == checkpoint.NeedsFrom}
-				if g.Unproven() || g.Refillable() || g.Requested || b.Error.Cause() == "" || gaphint.Remedy(g).Next().String() != "walpost recover repeats the backfill" {
+				if g.Unproven() || g.Refillable() || g.Requested || b.Error.Cause() == "" || gaphint.Remedy(g).Next().String() != `"walpost recover" repeats the backfill` {
 					t.Errorf("%s: %+v, with the hint %q", g.Detail, b, gaphint.Remedy(g))
 				}
 				if text := gaphint.Describe(g); strings.Contains(text, "recover --give-up") || strings.Contains(text, "--confirm") {

@@ -61,7 +61,7 @@ update walpost.gap g set
            case when problem <> '' and not filled then jsonb_build_object(
              'text', case when doubt ~ '^unproven up to WAL byte ' then regexp_replace(split_part(doubt, '; ', 1), '^[^,]*', 'it is unproven')
                           else regexp_replace(doubt, 'recover(?= --(give-up|confirm|from))', 'recover --gap ' || g.id, 'g') end,
-             'steps', '[[{"code": "walpost recover"}, {"text": " repeats the backfill"}]]'::jsonb) end,
+             'steps', array[array[jsonb_build_object('text', '"'), '{"code": "walpost recover"}', jsonb_build_object('text', '" repeats the backfill')]]) end,
            closing, case when filled then regexp_replace(substr(closed_because, length(summary) + 3), '^confirmed: ', '')
                          else regexp_replace(closed_because, '^given up: ', '') end
       from (select coalesce(closed_because ~ counts, false), problem ~ counts from (values ('^[0-9]+ events are published from the table')) v (counts)) f (filled, doubted),
