@@ -22,7 +22,7 @@ import (
 // TestPackagesRaiseTheAlerts gives the metrics of each framework to promtool, with deploy/consumer-alerts.yaml.
 // The troubled consumer has parked, stale and expired events, and a partition that another instance keeps locked.
 func TestPackagesRaiseTheAlerts(t *testing.T) {
-	tier.Long(t, tier.Clients)
+	tier.Long(t, tier.Packages)
 	t.Parallel()
 	testkit.DependOn(t, root, "deploy")
 	cache, err := fetch.Open(proc.Self(), t.Logf)

@@ -11,7 +11,7 @@ import (
 
 // TestPackagesWithBatches requires that batches change only the speed: through restores, kills and failing handlers.
 func TestPackagesWithBatches(t *testing.T) {
-	tier.Long(t, tier.Clients)
+	tier.Long(t, tier.Packages)
 	t.Parallel()
 	forEachPackage(t, func(t *testing.T, e command) {
 		t.Run("restores", func(t *testing.T) { newArena(t, e.batched()).checkRestores() })

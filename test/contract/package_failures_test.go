@@ -40,7 +40,7 @@ create trigger fail after insert or update on account_view for each row execute 
 // TestPackagesHandleFailuresAlike takes each framework through released events, failing handlers, a restore
 // between a failure and its parking, a release without a handler, and a restart with a fix.
 func TestPackagesHandleFailuresAlike(t *testing.T) {
-	tier.Long(t, tier.Clients)
+	tier.Long(t, tier.Packages)
 	t.Parallel()
 	forEachPackage(t, func(t *testing.T, e command) {
 		a := newArena(t, e)

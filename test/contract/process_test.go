@@ -19,6 +19,9 @@ import (
 // patience is how long one command may take.
 const patience = 4 * time.Minute // a Java program may need two to start on a busy machine
 
+// suitePatience is how long a test suite of several hundred tests may take.
+const suitePatience = 14 * time.Minute
+
 // process is a running command, in a process group of its own.
 type process struct {
 	*proc.Process
@@ -28,6 +31,15 @@ type process struct {
 }
 
 func (p *process) output() string { return p.out.String() }
+
+// logIfFailed logs the process's output at the end of a test that has failed.
+func (p *process) logIfFailed() {
+	p.t.Cleanup(func() {
+		if p.t.Failed() {
+			p.t.Logf("the consumer printed:\n%s", p.output())
+		}
+	})
+}
 
 // spec describes a command whose output the process collects.
 func (p *process) spec(env, args []string) proc.Spec {
@@ -67,6 +79,17 @@ func (p *process) kill() {
 
 // exit waits for the end and says what is wrong if the exit code is none of these.
 func (p *process) exit(want ...int) error {
+	p.t.Helper()
+	return p.exitWithin(patience, want...)
+}
+
+// passSuite fails the test unless the process, which runs a package's whole test suite, succeeds.
+func (p *process) passSuite() {
+	p.t.Helper()
+	must.OK(p.t, p.exitWithin(suitePatience, 0))
+}
+
+func (p *process) exitWithin(patience time.Duration, want ...int) error {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(testkit.Context(p.t), patience)
 	defer cancel()

@@ -38,5 +38,5 @@ func TestPythonPackage(t *testing.T) {
 	env := append(pytest.env,
 		"DATABASE_URL="+asURL(t, testkit.Postgres(t, 0).NewDB(t)),
 		"KAFKA_BROKERS="+strings.Join(testkit.Kafka(t).Addr(), ","))
-	startProcess(t, env, pytest.run...).must(0)
+	startProcess(t, env, pytest.run...).passSuite()
 }

@@ -108,6 +108,7 @@ func checkPageTenants(t *testing.T) {
 
 	testkit.CreateTopic(t, a.brokers, a.topic, partitions)
 	service := a.start("0")
+	service.logIfFailed()
 	must.OK(t, service.await("it has started", func() bool { return strings.Contains(service.output(), "Started Shop") }))
 	awaitUnresolved := func(events int) {
 		t.Helper()

@@ -65,7 +65,7 @@ func needJava(t *testing.T) {
 func runMaven(t *testing.T, dir string, env, classes []string, args ...string) {
 	t.Helper()
 	line := []string{filepath.Join(root, ".ci/with-java"), "mvn", "-B", "-q", "-f", dir, "-DargLine=" + quickJVM}
-	startProcess(t, env, append(line, args...)...).must(0)
+	startProcess(t, env, append(line, args...)...).passSuite()
 	for _, class := range classes {
 		reports, err := filepath.Glob(filepath.Join(dir, "target/surefire-reports/TEST-*."+class+"*.xml"))
 		must.OK(t, err)

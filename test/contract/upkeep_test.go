@@ -157,11 +157,7 @@ func (a *arena) consumeWith(env ...string) *process {
 	with := *a
 	with.example.env = slices.Concat(a.example.env, env)
 	consumer := with.start("consume")
-	a.t.Cleanup(func() {
-		if a.t.Failed() {
-			a.t.Logf("the consumer printed:\n%s", consumer.output())
-		}
-	})
+	consumer.logIfFailed()
 	return consumer
 }
 

@@ -33,6 +33,7 @@ const (
 	Chaos      Shard = "chaos"      // the chaos test, conformance, drills and all simulator seeds
 	Compatible Shard = "compatible" // a real Debezium, and the examples in other languages
 	Clients    Shard = "clients"    // the Python package and the Spring starter: their own tests, pages and bookmarks
+	Packages   Shard = "packages"   // the failures, batches and alerts of each framework
 	Builds     Shard = "builds"     // the image, a release, mutants, the nested modules and the test kit's own servers
 	Upgrade    Shard = "upgrade"    // upgrades from earlier versions of walpost
 	Recipes    Shard = "recipes"    // the procedures of the manual, taken from their pages
