@@ -19,7 +19,7 @@ func TestStepOfTheUpgrade(t *testing.T) {
 	for name, killed := range map[string]bool{"stopped": false, "killed": true} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, true)
-			s.must(baseline, s.owner, "init", "--create-table", "--grant-relay", s.name+"_relay")
+			s.must(baseline, s.owner, "init", "--create-table", "--grant-relay", s.name+"_relay", "--grant-writer", s.name+"_app")
 			r := s.start(baseline)
 			s.write(1, 10)
 			s.awaitCheckpoint(r)

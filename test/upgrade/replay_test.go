@@ -82,6 +82,8 @@ func TestFromBinariesDuringReplays(t *testing.T) {
 			if *update && order.settings == nil {
 				s.dumpReplay(replayFile(testkit.BaselineCommit, order))
 			}
+			s.awaitStopped()
+			s.must(today(t), s.admin, "init")
 			s.wantReplayResumed(order)
 		})
 	}
