@@ -26,8 +26,8 @@ func TestConvertChecks(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference/outbox-checks.md")
 	must.OK(t, err)
 	blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	if len(blocks) != 5 {
-		t.Fatalf("%d code blocks, want 5", len(blocks))
+	if len(blocks) != 4 {
+		t.Fatalf("%d code blocks, want 4", len(blocks))
 	}
 	recreate, toTrigger, toConstraints, apply := blocks[0][1], blocks[1][1], blocks[2][1], blocks[3][1]
 	for _, source := range []string{"slot", "poll"} {

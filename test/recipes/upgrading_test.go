@@ -33,7 +33,7 @@ comment on table walpost.checkpoint is 'walpost schema version 4';
 	s.startRelay()
 	s.awaitFlow()
 
-	s.psql(ownerRole, manual.Read(t, "reference/outbox-checks.md", "Converting a table").Block("create unique index"))
+	s.psql(ownerRole, manual.Read(t, "reference/earlier-builds.md", "Adding the index on versions").Block("create unique index"))
 	s.wantRefused("23505", writerRole, `
 		insert into outbox_events (event_id, aggregate_type, aggregate_id, aggregate_version, event_type, payload, occurred_at)
 		values (gen_random_uuid(), 'order', '1', 1, 'OrderChanged', '{}', now())`)

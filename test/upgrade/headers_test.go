@@ -12,10 +12,10 @@ import (
 	"github.com/walpost/walpost/outbox"
 )
 
-// TestAllowingEmptyHeaders runs the changelog's statements on tables that refuse empty headers.
+// TestAllowingEmptyHeaders runs the manual's statements on tables that refuse empty headers.
 func TestAllowingEmptyHeaders(t *testing.T) {
 	t.Parallel()
-	page := manual.Read(t, "../CHANGELOG.md", "Allowing empty headers")
+	page := manual.Read(t, "reference/earlier-builds.md", "Allowing empty headers")
 	allowance := regexp.MustCompile(`(new\.)?headers \S+ 'null' or \S+ \S+ '\[\]' or `)
 	const partition = `alter table outbox_events rename to archive;
 		create table outbox_events (like archive including all excluding indexes) partition by range (created_at);
