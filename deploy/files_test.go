@@ -442,7 +442,7 @@ func TestNames(t *testing.T) {
 	files, err := filepath.Glob("*.*")
 	must.OK(t, err)
 	commands := map[string]bool{}
-	for _, file := range append(files, page, "../docs/kubernetes.md", "helm/README.md", "grafana/walpost.json") {
+	for _, file := range append(files, page, "../docs/reference/database.md", "../docs/kubernetes.md", "helm/README.md", "grafana/walpost.json") {
 		if strings.HasSuffix(file, ".go") {
 			continue
 		}

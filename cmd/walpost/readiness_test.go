@@ -14,11 +14,11 @@ import (
 
 func TestReadinessPageHasEveryState(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/monitoring.md")
+	page, err := os.ReadFile("../../docs/reference/probes.md")
 	must.OK(t, err)
 	for _, state := range health.States {
 		if !strings.Contains(string(page), "\n| `"+string(state)+"` | ") {
-			t.Errorf("monitoring.md lacks the state %s", state)
+			t.Errorf("probes.md lacks the state %s", state)
 		}
 	}
 }
@@ -34,7 +34,7 @@ var leadsToStatus = regexp.MustCompile(`\bhint\b|the detail|^Run "walpost status
 func TestReferencePageOfCodes(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
-	b.WriteString("# Finding codes\n\n`walpost status`, the status page, [`/readyz`](../monitoring.md#readiness) and the metric `walpost_finding` report these codes. " +
+	b.WriteString("# Finding codes\n\n`walpost status`, the status page, [`/readyz`](probes.md#readiness) and the metric `walpost_finding` report these codes. " +
 		"**Run `walpost status` first:** it shows each finding's cause and fix, and who can apply it. This page has a next step only where it does not depend on that output. The [results of `check` and `verify`](check-and-verify.md) are separate.\n\n" +
 		"The severity is that of the [alert](../monitoring.md#alerts): `page` if events are late, misrouted or may be lost, `ticket` for any other fault, and `none` for information. " +
 		"A code that makes one relay unready pages only after no relay has been ready for several minutes, so a restart or a standby relay pages nobody.\n\n")

@@ -37,11 +37,11 @@ func TestCaughtUpRecipe(t *testing.T) {
 	}
 }
 
-// TestOffsetAlerts runs promtool on the rules of docs/monitoring.md.
+// TestOffsetAlerts runs promtool on the rules of docs/reference/consumer-alerts.md.
 func TestOffsetAlerts(t *testing.T) {
 	tier.Long(t, tier.Compatible)
 	t.Parallel()
-	rules := manual.Read(t, "monitoring.md", "Offsets").Block("groups:")
+	rules := manual.Read(t, "reference/consumer-alerts.md", "Offsets").Block("groups:")
 	reference, err := os.ReadFile("../../docs/reference/metrics.md")
 	must.OK(t, err)
 	for _, name := range regexp.MustCompile(`walpost_\w+`).FindAllString(rules, -1) {

@@ -23,7 +23,7 @@ func TestContractInSQL(t *testing.T) {
 	}
 
 	t.Log("the writer")
-	commands := manual.Read(t, "contract.md", "Repeated commands")
+	commands := manual.Read(t, "recipes.md", "Repeated commands")
 	s.psql(ownerRole, commands.Line("create table")+`
 		create table account as select '7' as id, 0 as balance, 0 as version;
 		grant select, insert, update on account, commands to shop_app`)

@@ -13,7 +13,7 @@ func TestPreparingASubscription(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
 	s := newEmptyShop(t, options{})
-	page := manual.Read(t, "production.md", "A subscription")
+	page := manual.Read(t, "reference/database.md", "A subscription")
 	const tablesSQL = `
 		create table orders (id text primary key, status text not null, total bigint not null, version bigint not null);
 		create table customers (id int primary key);`

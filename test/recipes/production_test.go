@@ -89,7 +89,7 @@ func TestBackupGrants(t *testing.T) {
 	s.psql(adminRole, s.sh(ownerRole, roles.Line("walpost init")+flags))
 	const dump = `pg_dump "$WALPOST_DSN" --file shop.sql`
 	s.shExit(1, ownerRole, dump)
-	s.psql(adminRole, manual.Read(t, "production.md", "Backups").Block("grant usage"))
+	s.psql(adminRole, manual.Read(t, "reference/database.md", "Backups").Block("grant usage"))
 	s.sh(ownerRole, dump)
 
 	s.createOrders()
@@ -102,7 +102,7 @@ func TestSecondServiceInDatabase(t *testing.T) {
 	tier.Long(t, tier.Recipes)
 	t.Parallel()
 	roles := manual.Read(t, "production.md", "Roles")
-	page := manual.Read(t, "production.md", "Several services in one database")
+	page := manual.Read(t, "reference/database.md", "Several services in one database")
 	s := newShop(t, options{})
 	s.psql(adminRole, `create role billing_app login; create schema billing authorization billing_app`)
 	s.psql(adminRole, manual.Fill(t, roles.Block("create role walpost_relay"), "walpost_relay", "billing_relay"))

@@ -84,7 +84,7 @@ func newShopWithDebezium(t *testing.T) *shop {
 	keys["transforms.outbox.route.topic.replacement"] = s.prefix + "${routedByValue}"
 	delete(keys, "table.include.list")
 	keys["table.exclude.list"] = "public.orders"
-	readers := manual.Read(t, "production.md", "A Debezium connector")
+	readers := manual.Read(t, "reference/database.md", "A Debezium connector")
 	keys[readers.Inline("exclude.list")] = readers.Inline("walpost")
 	connect, err := debezium.Start(testkit.Context(t), debezium.Options{
 		Connector: keys,

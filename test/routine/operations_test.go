@@ -11,7 +11,7 @@ type operation struct {
 	needsRelay        bool // it runs only beside a live relay
 	interruptsWriters bool // the application's statements may fail meanwhile
 
-	// The exceptions below are asserted, and docs/production.md must name each.
+	// The exceptions below are asserted, and docs/reference/database.md must name each.
 	asks    string // the reason why walpost cannot tell the operation from a loss, and must report a gap
 	repeats string // a condition for the rows that walpost cannot tell from new events, and publishes a second time
 }
