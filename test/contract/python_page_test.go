@@ -63,7 +63,7 @@ func TestPythonPage(t *testing.T) {
 	}
 
 	for _, install := range []string{
-		manual.Fill(t, section("Install").Block("git+https"), "https://github.com/walpost/walpost", "file://localhost$CHECKOUT"),
+		manual.Fill(t, section("Install").Block("git+file"), "/path/to/walpost", "$CHECKOUT"),
 		"pip install ./walpost-0.1.0.tar.gz",
 		section("Install").Block(".whl"),
 	} {
