@@ -17,7 +17,14 @@
 // That commit is built from the Git history; -other replaces it, and -quick without -page leaves it out.
 //
 // Absolute times and rates depend on the machine, so they are goals, which no value fails. So is the catch-up of -busy,
-// a noisy ratio that is measured once.
+// a noisy ratio that is measured once. The main floors are:
+//
+//   - the backlog's rate, and with -only poll polling's: 0.9 of the baseline commit's
+//   - the rate with a connector's file: 0.8 of the own configuration's, or 0.75 if expanded
+//   - the wait in a handover: 1.5 times the baseline commit's
+//   - round trips before the first event: 35, or 32 for a start with the own configuration
+//   - from the insert to the effect: Debezium's time
+//   - peak memory: 70 MB
 //
 // # Method
 //

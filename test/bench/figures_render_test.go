@@ -37,7 +37,9 @@ func renderFigures(source, resultFile string) (string, error) {
 		"rows": func(scenario string) []figureRow {
 			return figureRows(report, scenario, func(*SheetRow) bool { return true })
 		},
-		"missed":          func(kind string) string { return listMissed(report, kind == "goal") },
+		"missedLimits":    func() []string { return missedLimits(report) },
+		"missedGoal":      func(row figureRow) string { return missedGoal(report, row) },
+		"highest":         func(scenario, key string) string { return highest(report, scenario, key) },
 		"debeziums":       func() []figureRow { return debeziums },
 		"debeziumVersion": func() string { return strings.TrimSuffix(report.Machine.Debezium, ".Final") },
 		"product":         func(server string) string { return strings.Split(server, " from ")[0] },
@@ -53,21 +55,51 @@ func renderFigures(source, resultFile string) (string, error) {
 	return text.String(), err
 }
 
-// listMissed names the limits, or else the goals, that a run has missed, with their values.
-func listMissed(report *Report, goals bool) string {
-	var list []string
+// missedLimits returns a clause for each limit that a run has missed.
+func missedLimits(report *Report) (clauses []string) {
 	for _, result := range report.Results {
 		for _, f := range result.Floors {
-			switch {
-			case f.GoalOnly != goals:
-			case f.Value == nil:
-				list = append(list, f.Name+" (not measured)")
-			case f.missed(), goals && !f.meets(f.Value.Median, f.Goal):
-				list = append(list, fmt.Sprintf("%s (%s%s in `%s`)", f.Name, significant(f.Value.Median, 3), f.Unit, result.Scenario))
+			if f.GoalOnly || !f.missed() {
+				continue
+			}
+			name, unit := f.Name, f.Unit
+			if strings.Contains(name, "peak RSS") {
+				name, unit = "the peak memory", " MB"
+			}
+			where := "in the scenario `" + result.Scenario + "`"
+			if result.Scenario == "far" {
+				where = "with a distant server"
+			}
+			value := "not measured"
+			if f.Value != nil {
+				value = significant(f.Value.Median, 3) + unit
+			}
+			clauses = append(clauses, fmt.Sprintf("%s, %s is %s, against a limit of %g%s", where, name, value, f.Limit, unit))
+		}
+	}
+	return clauses
+}
+
+// missedGoal returns the goal that a job of -growth has missed, or a dash.
+func missedGoal(report *Report, job figureRow) string {
+	_, size, _ := strings.Cut(job.Case, " ")
+	for _, result := range report.Results {
+		for _, f := range result.Floors {
+			if f.GoalOnly && f.Name == size+", "+job.Consumer && f.Value != nil && !f.meets(f.Value.Median, f.Goal) {
+				return fmt.Sprintf("%g%s", f.Goal, f.Unit)
 			}
 		}
 	}
-	return strings.Join(list, "; ")
+	return "–"
+}
+
+// highest returns the highest value in a scenario's column.
+func highest(report *Report, scenario, key string) string {
+	var most float64
+	for _, row := range figureRows(report, scenario, func(*SheetRow) bool { return true }) {
+		most = max(most, row.Values[key].Median)
+	}
+	return number(most, 1)
 }
 
 // figureRow formats the values of a row, by the keys of their columns. An absent key fails the template.
@@ -123,6 +155,8 @@ func (r figureRow) Median(key string, digits int) string {
 func (r figureRow) Whole(key string) string { return number(r.Values[key].Median, 0) }
 
 func (r figureRow) Fixed(key string, digits int) string { return number(r.Values[key].Median, digits) }
+
+func (r figureRow) Exceeds(key string, bound float64) bool { return r.Values[key].Median > bound }
 
 // Seconds formats a column of milliseconds.
 func (r figureRow) Seconds(key string) string { return significant(r.Values[key].Median/1000, 2) }

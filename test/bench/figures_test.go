@@ -22,6 +22,7 @@ func TestFigures(t *testing.T) {
 	t.Parallel()
 	for _, part := range []struct{ page, source, results string }{
 		{"../../README.md", "figures/readme.tmpl", "results"},
+		{"../../README.md", "figures/readme-packages.tmpl", "results/packages"},
 		{"../../docs/benchmarks.md", "figures/benchmarks.tmpl", "results"},
 		{"../../docs/benchmarks.md", "figures/growth.tmpl", "results/growth"},
 		{"../../docs/benchmarks.md", "figures/packages.tmpl", "results/packages"},
