@@ -28,6 +28,9 @@ var commonCodes = []string{
 	"no_relay", "lagging", "kafka_unreachable", "kafka_refuses", "postgres_unreachable", "topic_missing", "quarantined", "older_rows", "slot_lost", "gap",
 }
 
+// withStep are the codes whose next step is on the page. A test in test/recipes runs that of slot_recovered.
+var withStep = append([]string{"slot_recovered"}, commonCodes...)
+
 // leadsToStatus matches a next step that the page leaves out, because it needs the output of status, or is no step.
 var leadsToStatus = regexp.MustCompile(`\bhint\b|the detail|^Run "walpost status"|^No action is needed`)
 
@@ -35,7 +38,7 @@ func TestReferencePageOfCodes(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
 	b.WriteString("# Finding codes\n\n`walpost status`, the status page, [`/readyz`](probes.md#readiness) and the metric `walpost_finding` report these codes. " +
-		"**Run `walpost status` first:** it shows each finding's cause and fix, and who can apply it. This page has a next step only where it does not depend on that output. The [results of `check` and `verify`](check-and-verify.md) are separate.\n\n" +
+		"**Run `walpost status` first:** it shows each finding's cause and fix, and who can apply it. This page explains the codes, and has the next step only for the most common ones. The [results of `check` and `verify`](check-and-verify.md) are separate.\n\n" +
 		"The severity is that of the [alert](../monitoring.md#alerts): `page` if events are late, misrouted or may be lost, `ticket` for any other fault, and `none` for information. " +
 		"A code that makes one relay unready pages only after no relay has been ready for several minutes, so a restart or a standby relay pages nobody.\n\n")
 	var links []string
@@ -55,7 +58,7 @@ func TestReferencePageOfCodes(t *testing.T) {
 			t.Errorf("%s delays events, so it must page", code)
 		}
 		fmt.Fprintf(&b, "\n## %s\n\nSeverity: `%s`. %s\n", code, k.Alert, k.Meaning)
-		if next := k.Next.String(); !leadsToStatus.MatchString(next) {
+		if next := k.Next.String(); slices.Contains(withStep, code.String()) && !leadsToStatus.MatchString(next) {
 			fmt.Fprintf(&b, "\nNext step (%s): %s.\n", k.Role, strings.ReplaceAll(next, `"`, "`"))
 		}
 	}

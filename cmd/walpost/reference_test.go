@@ -45,26 +45,20 @@ func TestReferencePageOfCommands(t *testing.T) {
 		command, text, _ := strings.Cut(section, "\n")
 		details[command] = strings.TrimSpace(text)
 	}
-	var index, sections strings.Builder
+	var sections strings.Builder
 	for _, c := range listedCommands() {
 		path := c.CommandPath()
-		name := codeCell(path)
 		if text := details[path]; text != "" {
 			fmt.Fprintf(&sections, "\n## %s\n\n%s\n", path, text)
-			name = fmt.Sprintf("[%s](#%s)", name, strings.ReplaceAll(path, " ", "-"))
-		}
-		if c.HasParent() && c.Parent().Name() != "completion" {
-			fmt.Fprintf(&index, "| %s | %s |\n", name, markdown(c.Short))
 		}
 		delete(details, path)
 	}
 	for command := range details {
 		t.Errorf("details.md: there is no command %q", command)
 	}
-	comparePage(t, "commands.md", "the help texts and cmd/walpost/testdata/reference/details.md",
-		"# Commands\n\n`walpost help COMMAND --all` describes a command and its flags, with examples. This page has the details that the help leaves out. "+
-			"Flags that are settings are also listed under [Configuration keys](configuration.md).\n\n"+
-			"| Command | Description |\n|---|---|\n"+index.String()+sections.String())
+	comparePage(t, "commands.md", "cmd/walpost/testdata/reference/details.md",
+		"# Commands\n\n`walpost help` lists the commands, and `walpost help COMMAND --all` describes a command and its flags, with examples. This page has the details that the help leaves out. "+
+			"Flags that are settings are also listed under [Configuration keys](configuration.md).\n"+sections.String())
 }
 
 func TestReferencePageOfConfiguration(t *testing.T) {
@@ -73,11 +67,15 @@ func TestReferencePageOfConfiguration(t *testing.T) {
 	fmt.Fprintf(&b, "# Configuration keys\n\n"+
 		"A flag overrides the environment variable, which overrides the key in the configuration file. "+
 		"The file is named by `--%s` or `%s`, and is `./%s` by default. "+
-		"A dot in a key stands for nesting in YAML. Each key also works as a variable: `kafka.tls.enabled` is `WALPOST_KAFKA_TLS_ENABLED`. Passwords have no flag, because other users of a machine can see command lines.\n\n"+
+		"A dot in a key stands for nesting in YAML. Each key also works as a variable: `kafka.tls.enabled` is `WALPOST_KAFKA_TLS_ENABLED`. Passwords have no flag, because other users of a machine can see command lines. "+
+		"Each secret can be read from a file instead: append `_file` to its key, or `_FILE` to its variable. The matching flag ends in `-file`, as in `--kafka-sasl-password-file`.\n\n"+
 		"[Configuration](../configuration.md) explains table mappings and topic templates. `walpost config reference` prints this list.\n",
 		config.FileFlag, config.FileEnv, config.DefaultFile)
 	group := ""
 	for _, e := range config.Reference() {
+		if e.Kind == "file" {
+			continue // the page's introduction has the rule for a secret's file
+		}
 		if e.Group != group {
 			group = e.Group
 			fmt.Fprintf(&b, "\n## %s\n\n| Key | Flag and variable | Type | Default | Description |\n|---|---|---|---|---|\n", group)
