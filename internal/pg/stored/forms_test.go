@@ -50,14 +50,6 @@ func TestFindTable(t *testing.T) {
 	equal(t, "a prefix of an OID", found, false)
 }
 
-const lastRowEntry = `{"table":"public.\"a b\"","column":"id","number":90,"says":{"id":"0a1b2c3d","note":""}}`
-
-var recentEntries = []string{"771 public.outbox_events", lastRowEntry, `772 public."a b"`, `4294967295 "wanted:1 x".new`}
-
-var lastTransactions = map[string]string{
-	"public.outbox_events": "771", `public."a b"`: "772", `"wanted:1 x".new`: "4294967295", `b"`: "", "public.outbox": "",
-}
-
 func TestInVain(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -48,9 +48,9 @@ const beforeAll = "3"
 // addColumnSQL adds the column tx without rewriting the table.
 func (t polledTable) addColumnSQL() string {
 	lacks := "select where not exists (select from pg_attribute where attrelid = " + regclass(t.Table) + " and attname = 'tx')"
-	add := "alter table " + t.Table.Quoted() + " add column if not exists tx xid8 not null default '" + beforeAll + "';\n" +
-		"    alter table " + t.Table.Quoted() + " alter column tx set default pg_current_xact_id()"
-	return pg.DoBlock("walpost", fmt.Sprintf(briefLockSQL, t.Table.Quoted(), lacks, add))
+	add := "alter table " + t.Quoted() + " add column if not exists tx xid8 not null default '" + beforeAll + "';\n" +
+		"    alter table " + t.Quoted() + " alter column tx set default pg_current_xact_id()"
+	return pg.DoBlock("walpost", fmt.Sprintf(briefLockSQL, t.Quoted(), lacks, add))
 }
 
 // missingIndexesSQL lists the indexes that the table lacks, by the rules of poll.Columns.
@@ -93,7 +93,7 @@ func (t polledTable) addIndexesSQL() string {
     loop
       execute format('create %s on %s (%I)', missing.kind, missing.outbox, missing.col);
     end loop`
-	return pg.DoBlock("walpost", fmt.Sprintf(briefLockSQL, t.Table.Quoted(), t.missingIndexesSQL(), create))
+	return pg.DoBlock("walpost", fmt.Sprintf(briefLockSQL, t.Quoted(), t.missingIndexesSQL(), create))
 }
 
 // migrationsPage explains how to prepare a table for the script.
