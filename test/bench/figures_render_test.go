@@ -39,7 +39,7 @@ func renderFigures(source, resultFile string) (string, error) {
 		},
 		"missedLimits":    func() []string { return missedLimits(report) },
 		"missedGoal":      func(row figureRow) string { return missedGoal(report, row) },
-		"highest":         func(scenario, key string) string { return highest(report, scenario, key) },
+		"highest":         func(scenario, key string) string { return highestValue(report, scenario, key) },
 		"debeziums":       func() []figureRow { return debeziums },
 		"debeziumVersion": func() string { return strings.TrimSuffix(report.Machine.Debezium, ".Final") },
 		"product":         func(server string) string { return strings.Split(server, " from ")[0] },
@@ -93,8 +93,8 @@ func missedGoal(report *Report, job figureRow) string {
 	return "–"
 }
 
-// highest returns the highest value in a scenario's column.
-func highest(report *Report, scenario, key string) string {
+// highestValue returns the highest value in a scenario's column.
+func highestValue(report *Report, scenario, key string) string {
 	var most float64
 	for _, row := range figureRows(report, scenario, func(*SheetRow) bool { return true }) {
 		most = max(most, row.Values[key].Median)
