@@ -100,8 +100,9 @@ func (s *site) restore(old storedFormat) {
 }
 
 // relocate replaces the values of version 2 that only hold on the servers where the dump was made:
-// transaction ids, OIDs, statistics, and the ids of the producer and the topic.
+// transaction ids, OIDs, statistics, and the ids of the producer and the topic. With the dump's database id, two sites would be clones.
 const relocate = `
 update walpost.checkpoint set written_by = pg_current_xact_id(), published_before = pg_current_xact_id(), next_before = null, next_lsn = null, newer_before = null,
-  publication = '', tables = array['outbox_events'::regclass::oid || ' public.outbox_events'], recent = '{}', deleted = null, counted_in = '', producers = '{}';
+  publication = '', tables = array['outbox_events'::regclass::oid || ' public.outbox_events'], recent = '{}', deleted = null, counted_in = '', producers = '{}',
+  database_id = left(md5('{name}'), 12);
 update walpost.checkpoint_offset set topic_id = null`

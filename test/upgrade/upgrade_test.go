@@ -64,7 +64,6 @@ func TestFromDumps(t *testing.T) {
 				s.restore(old)
 				s.carryOn(least)
 			}
-			// Two databases from one dump are clones, whose relays must not run at the same time.
 			t.Run("least_privileges", func(t *testing.T) { fromDump(t, true) })
 			if old == storedFormats[0] || old.commit == testkit.BaselineCommit { // the role decides who upgrades the tables
 				t.Run("superuser", func(t *testing.T) { fromDump(t, false) })
