@@ -19,9 +19,14 @@ import (
 // patience is how long walpost may take for anything. A failed operation costs this much time.
 const patience = 90 * time.Second
 
+// allowedRepeats describes the events that an operation publishes twice.
+type allowedRepeats struct {
+	rows  string      // a condition for the rows that must be repeated
+	after map[int]int // if not nil, later versions of each order may be repeated
+}
+
 // judge fails the test unless the installation works without an operator. It stops the load.
-// repeats is the operation's field of that name.
-func (in *installation) judge(t *testing.T, load *load, repeats string) {
+func (in *installation) judge(t *testing.T, load *load, repeats allowedRepeats) {
 	in.awaitTwoChecks(t)
 	in.awaitComparisons(t)
 	in.awaitCleanup(t)
@@ -36,10 +41,15 @@ func (in *installation) judge(t *testing.T, load *load, repeats string) {
 	}
 
 	var wantRepeated []event
-	if repeats != "" {
-		wantRepeated = queryValue[[]event](t, in, `select json_agg(payload) from outbox_events where `+repeats)
+	if repeats.rows != "" {
+		wantRepeated = queryValue[[]event](t, in, `select json_agg(payload) from outbox_events where `+repeats.rows)
 	}
 	must.OK(t, in.receive(t.Context()))
+	if repeats.after != nil {
+		in.received.repeated = slices.DeleteFunc(in.received.repeated, func(e event) bool {
+			return e.Version > repeats.after[e.Order] && !slices.Contains(wantRepeated, e)
+		})
+	}
 	for _, fault := range in.received.verdict(wantRepeated) {
 		t.Error(fault)
 	}

@@ -86,6 +86,11 @@ func (c combination) runOperations(t *testing.T, kafka *brokerUser) {
 // runOperation performs an operation under load, and judges the result.
 func (c combination) runOperation(t *testing.T, in *installation, op operation) {
 	in.showLogsOnFailure(t)
+	allowed := allowedRepeats{rows: op.repeats}
+	if op.repeats != "" && c.major == 14 {
+		// The backfill that follows an attach finds the equal records, and so cannot skip the events of its gap.
+		allowed.after = in.committedVersions(t)
+	}
 	load := startLoad(t, in, op.interruptsWriters)
 	if op.before != nil {
 		op.before(t, in)
@@ -104,5 +109,5 @@ func (c combination) runOperation(t *testing.T, in *installation, op operation) 
 	if op.asks != "" {
 		in.answerQuestion(t, op.asks)
 	}
-	in.judge(t, load, op.repeats)
+	in.judge(t, load, allowed)
 }
