@@ -53,7 +53,7 @@ func (r *round) allAccountedFor(ctx context.Context) bool {
 
 // gapsSQL selects the gaps that admit a loss.
 const gapsSQL = `
-select 'only' = any(recent), tables::text, coalesce(published_before::text::int8, 0), (coalesce(to_lsn, '7FFFFFFF/0') - '0/0')::int8
+select only_tables, tables::text, coalesce(published_before::text::int8, 0), (coalesce(to_lsn, '7FFFFFFF/0') - '0/0')::int8
   from walpost.gap where closed_at is null or closed_as = 'given_up'`
 
 func (r *round) readGaps(ctx context.Context) error {
