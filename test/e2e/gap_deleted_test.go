@@ -174,10 +174,10 @@ func TestI9DeletedWhileAway(t *testing.T) {
 				want.reason = "gap"
 				want.flag = "--give-up"
 			}
-			if !strings.Contains(problem, counterReset) || !strings.Contains(problem, want.flag) {
-				t.Errorf("promoted %t, %s: %q", promoted, tc.name, problem)
-			}
 			r.awaitReason(want.reason)
+			if _, shown, _ := o.runJSON("status"); !strings.Contains(problem, counterReset) || !strings.Contains(shown, want.flag) {
+				t.Errorf("promoted %t, %s: the gap has %q, and status says:\n%s", promoted, tc.name, problem, shown)
+			}
 			r.stop()
 		}
 	}

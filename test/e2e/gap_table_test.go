@@ -306,7 +306,7 @@ func TestI9DroppedThenLost(t *testing.T) {
 		o.recoverAlone()
 		r := o.start()
 		testkit.Await(t, "what cannot be refilled", func() bool {
-			return query[bool](o, `select backfill_error ->> 'text' like '%when it was dropped%' from walpost.gap where slot = $1`, o.slot)
+			return query[bool](o, `select coalesce(backfill_error ->> 'text', '') like '%when it was dropped%' from walpost.gap where slot = $1`, o.slot)
 		})
 		o.wantGap(r, "slot_missing")
 		if ids := o.missing("order"); len(ids) > 0 {
