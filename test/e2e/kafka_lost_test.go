@@ -173,7 +173,6 @@ func TestI9TopicIDWhileRunning(t *testing.T) {
 	o.must("recover")
 }
 
-
 // TestTopicMadeAnewIsDoubtedOnce: events have waited for a topic that was deleted. The relay doubts for some seconds that the new one
 // ends so early. It does that for one partition, and not for each of twelve.
 func TestTopicMadeAnewIsDoubtedOnce(t *testing.T) {
