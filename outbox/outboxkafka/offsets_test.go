@@ -90,7 +90,7 @@ func TestOffsetPastTheEnd(t *testing.T) {
 	r := setup(t, 1)
 	r.publish(r.some(1, 3)...)
 	r.setOffsets(1000)
-	m := r.start(Options{})
+	m := r.start(lateGroup)
 	m.awaitLog("the topic was recreated")
 	r.awaitEffects(3)
 	m.stop()

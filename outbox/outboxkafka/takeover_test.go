@@ -10,8 +10,12 @@ import (
 
 	"github.com/segmentio/kafka-go"
 
+	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/outbox/internal/testkit"
 )
+
+// lateGroup answers the question that a group gets when it begins above offset 0.
+var lateGroup = Options{Consumer: outbox.ConsumerOptions{FirstVersion: outbox.FirstOne}}
 
 // takeOver returns a rig whose group has passed from another client, which handled the first three
 // of the records, to a runner that has read up to next. Each record has its own aggregate.
@@ -20,7 +24,7 @@ func takeOver(t *testing.T, next int) (*rig, []kafka.Message) {
 	records := firstEvents("old", next)
 	r.publish(records...)
 	r.setOffsets(3)
-	m := r.start(Options{})
+	m := r.start(lateGroup)
 	r.awaitBookmark(next)
 	m.stop()
 	return r, records
@@ -53,7 +57,7 @@ func TestExpiredGroupContinuesAtBookmark(t *testing.T) {
 			r.expireGroup()
 			r.exec("truncate processed_events, consumer_positions") // any rewind has effects
 			r.publish(firstEvents("new", 2)...)
-			r.consumeTo(int64(3+read+2), Options{})
+			r.consumeTo(int64(3+read+2), lateGroup)
 			r.check(read + 2)
 		})
 	}
@@ -90,12 +94,12 @@ func TestCompactedSampleBlocksUntilReset(t *testing.T) {
 				return err == nil && found.offset == 5
 			})
 
-			m := r.start(Options{})
+			m := r.start(lateGroup)
 			m.awaitLog("#recreated-and-truncated-topics")
 			m.stop()
 			r.check(2)
 			r.setOffsets(reset)
-			r.consumeTo(7, Options{})
+			r.consumeTo(7, lateGroup)
 			r.check(2 + unread)
 		})
 	}
@@ -128,7 +132,7 @@ func TestTruncationRewindsToOrigin(t *testing.T) {
 			if keepsOffset {
 				r.setOffsetsWith("walpost:"+r.group, 6)
 			}
-			r.consumeTo(8, Options{})
+			r.consumeTo(8, lateGroup)
 			r.check(3 + 4)
 		})
 	}
@@ -141,13 +145,13 @@ func TestReplacedOriginBlocksUntilReset(t *testing.T) {
 		t.Run(fmt.Sprint(read, " records read"), func(t *testing.T) {
 			t.Parallel()
 			r, old := takeOver(t, 3+read)
-			m := r.start(Options{})
+			m := r.start(lateGroup)
 			testkit.Await(t, "the partition", func() bool { return m.owned() == 1 })
 			r.recreateTopic()
 			r.publish(append(old[:2], firstEvents("new", 5)...)...)
 			m.awaitLog("#recreated-and-truncated-topics")
 			m.stop()
-			m = r.start(Options{})
+			m = r.start(lateGroup)
 			m.awaitLog("#recreated-and-truncated-topics")
 			if m.progress().Blocked == 0 {
 				t.Error("the partition does not count as blocked")
@@ -156,7 +160,7 @@ func TestReplacedOriginBlocksUntilReset(t *testing.T) {
 			r.check(read)
 
 			r.setOffsets(2)
-			r.consumeTo(7, Options{})
+			r.consumeTo(7, lateGroup)
 			r.check(read + 5)
 		})
 	}
@@ -168,7 +172,7 @@ func TestBookmarkWithoutOriginRewindsToStart(t *testing.T) {
 	r.exec("update consumer_starts set first_offset = null, first_checksum = null")
 	r.recreateTopic()
 	r.publish(firstEvents("new", 7)...)
-	r.consumeTo(7, Options{})
+	r.consumeTo(7, lateGroup)
 	r.check(2 + 7)
 }
 
@@ -179,14 +183,14 @@ func TestRunnerOnVersion12(t *testing.T) {
 	r.exec("alter table consumer_starts drop first_offset, drop first_checksum")
 	r.publish(firstEvents("old", 5)...)
 	r.setOffsets(3)
-	r.consumeTo(5, Options{})
+	r.consumeTo(5, lateGroup)
 	r.expireGroup()
 	r.publish(firstEvents("later", 1)...)
-	r.consumeTo(6, Options{})
+	r.consumeTo(6, lateGroup)
 	r.check(3)
 
 	r.recreateTopic()
 	r.publish(firstEvents("new", 7)...)
-	r.consumeTo(7, Options{})
+	r.consumeTo(7, lateGroup)
 	r.check(3 + 7)
 }
