@@ -13,7 +13,8 @@ import (
 // up. The gap book says which topics wait, so the wait survives a restart.
 //
 //  1. The sink holds such a topic, and its newer events go to quarantine. Other topics flow.
-//  2. The backfill's term sends the table's rows straight to Kafka, those in quarantine among them.
+//  2. The backfill's term sends the table's rows straight to Kafka, those in quarantine among them. A row that follows a
+//     quarantined event without a row stays in quarantine, with the rest of its key.
 //  3. The next term finds the quarantined events in Kafka, and releases only those that the table lacked.
 
 // termKind is what a term publishes.

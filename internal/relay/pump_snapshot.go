@@ -153,6 +153,9 @@ func (s *snapshotRun) submitRecord(ctx context.Context, placed route.PlacedPlan,
 		}
 	}
 	s.dater.AddRowTime(c, &s.record)
+	if how.refusal == nil {
+		s.quarantine.BlockIfOvertaking(&s.record)
+	}
 	err = s.handOver(ctx, s.tx, c.Transaction.CommitLSN, c.Ordinal, how.refusal)
 	if _, tooMany := errors.AsType[*sink.InARowError](err); tooMany {
 		return s.refusals.stall(ctx, c, err)

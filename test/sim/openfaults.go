@@ -19,8 +19,8 @@ type openFault string
 const (
 	// pg_upgrade changes the transactional id, so a killed relay's delayed request is not fenced off, and can follow newer events.
 	lateAcrossUpgrade openFault = "late-across-upgrade"
-	// A backfill of lost records passes events that wait in quarantine and whose rows are deleted. They follow newer
-	// ones, which are then repeated.
+	// A backfill of lost records passes a key's last events in quarantine if their rows are deleted, because no row shows
+	// where they belong. They follow the newer rows that the stream had not read yet, which are then repeated.
 	deletedWhileWaiting openFault = "deleted-while-waiting"
 	// A backfill publishes newer rows before events that only the stream still has, because their rows are deleted.
 	// The newer ones are then repeated.
@@ -67,11 +67,6 @@ func (w *world) deletable(before pglogrepl.LSN) pglogrepl.LSN {
 	if w.avoids(deletedWhileWaiting) && !w.plan.Continue && w.plan.has("topic-lost", "kafka-moved") {
 		if slices.ContainsFunc(pg.openGapRows(), func(g *gapRow) bool { return g.backfilling }) {
 			return 0 // the rows that it has read are about to wait
-		}
-		for _, g := range pg.openGapRows() {
-			if slotGone := g.Reason == checkpoint.SlotLost || g.Reason == checkpoint.SlotMissing; slotGone && g.notedBy != nil && !g.notedBy.isDead() {
-				before = min(before, g.From) // that relay delivers its buffer before it exits, and those events will wait
-			}
 		}
 		pg.events(func(t *committed, e *row) {
 			if slices.ContainsFunc(pg.quarantine, func(k *kept) bool { return k.EventID == e.ID && k.State == checkpoint.StateTopic }) {

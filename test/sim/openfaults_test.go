@@ -28,8 +28,9 @@ func TestOpenFaults(t *testing.T) {
 		})},
 		deletedWhileWaiting: {[]string{"order", "duplicate"}, script([]step{
 			{At: 6 * s, Kind: "topic-lost"},
-			{At: 18 * s, Kind: "delete-rows", Flag: true},
-			{At: 20 * s, Kind: "recover"},
+			{At: 15 * s, For: 5 * s, Kind: "outage"},
+			{At: 16 * s, Kind: "delete-rows", Flag: true},
+			{At: 18 * s, Kind: "recover"},
 		})},
 		deletedBeforeStreamed: {[]string{"order", "duplicate"}, script([]step{
 			{At: 9 * s, For: 8 * s, Kind: "outage"},
@@ -59,9 +60,8 @@ func TestOpenFaults(t *testing.T) {
 			if !found {
 				t.Fatal("no schedule shows it")
 			}
-			test.plan.Avoid = slices.DeleteFunc(slices.Clone(openFaults), func(f openFault) bool { return f == fault })
 			var w *world
-			synctest.Test(t, func(*testing.T) { w = run(test.plan) })
+			synctest.Test(t, func(*testing.T) { w = run(withoutAvoiding(fault, test.plan)) })
 			if !slices.Contains(w.brokenRules(), test.rules[0]) {
 				t.Errorf("rule %q holds: delete the fault if it is fixed", test.rules[0])
 			}
@@ -70,4 +70,10 @@ func TestOpenFaults(t *testing.T) {
 			}
 		})
 	}
+}
+
+// withoutAvoiding lets a plan's steps meet one open fault.
+func withoutAvoiding(fault openFault, p *plan) *plan {
+	p.Avoid = slices.DeleteFunc(slices.Clone(openFaults), func(f openFault) bool { return f == fault })
+	return p
 }

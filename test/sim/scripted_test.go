@@ -99,6 +99,11 @@ func TestScripted(t *testing.T) {
 			{At: 10 * s, For: 40 * s, Kind: "loss-noted"},
 			{At: 40 * s, Kind: "recover"},
 		})),
+		"the rows of waiting events are deleted, and newer events wait behind them": withoutAvoiding(deletedWhileWaiting, script([]step{
+			{At: 6 * s, Kind: "topic-lost"},
+			{At: 18 * s, Kind: "delete-rows", Flag: true},
+			{At: 20 * s, Kind: "recover"},
+		})),
 		"topics wait on another cluster": script([]step{
 			{At: 10 * s, Kind: "kafka-moved"},
 			{At: 20 * s, Kind: "recover"},

@@ -28,6 +28,7 @@ type Index struct {
 	fromTable        map[[16]byte]bool           // digests of decided events that have no position
 	namedFromTable   map[checkpoint.KeyName]bool // the same events by table and id
 	lostReplacements map[string][]sink.Replaced  // by event id; see TakeReplaced
+	unread           waitingKeys                 // set only for the backfill that passes waiting topics
 	repairedTook     time.Duration               // see repairedBudget
 }
 

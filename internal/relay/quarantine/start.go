@@ -148,7 +148,11 @@ func (s *Starter) Begin(ctx context.Context, entries *checkpoint.InQuarantine) e
 	if err != nil {
 		return err
 	}
-	return s.apply(ctx, reconcile(entries, facts), entries.Groups)
+	p := reconcile(entries, facts)
+	if s.term.PassesWaitingTopics() {
+		s.index.unread = newWaitingKeys(entries.Open, p.found)
+	}
+	return s.apply(ctx, p, entries.Groups)
 }
 
 // apply carries out a plan. blocked are the groups that had open entries before it.
