@@ -70,6 +70,21 @@ func TestRecreatedTopicWaits(t *testing.T) {
 			o.inOrder("user", 5)
 		})
 	}
+	t.Run("the rows of the oldest waiting events are deleted", func(t *testing.T) {
+		t.Parallel()
+		o := newOutbox(t, 0)
+		o.loseOrders().stop()
+		o.exec(`delete from ` + o.table + ` where (payload->>'n')::int between 11 and 15`)
+		o.insertMany("order", 21, 10, 3) // only the table and the stream have these
+		if stdout, stderr, code := o.run("recover", "--offline"); code != 3 {
+			t.Fatalf("exit %d, want 3 for a gap with deleted rows\n%s%s", code, stdout, stderr)
+		}
+		r := o.start()
+		o.awaitCount("order", 30)
+		o.awaitConfirmed()
+		r.stop()
+		o.inOrder("order", 30)
+	})
 	t.Run("give up", func(t *testing.T) {
 		t.Parallel()
 		o := newOutbox(t, 0)
