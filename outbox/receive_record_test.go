@@ -259,7 +259,7 @@ func TestRecipeForSwitching(t *testing.T) {
 			b.exec(`insert into consumer_positions (consumer, aggregate_type, aggregate_id, version) values ('billing', '"order"', $1, 2)`, key)
 		}
 	}
-	b.runRecipe("../../CHANGELOG.md", "Switching from receive_event")
+	b.runRecipe("earlier-builds.md", "Switching from receive_event")
 	for key, header := range streams {
 		steps := [][2]string{{"2", "duplicate"}, {"4", "gap"}, {"3", "apply apply"}}
 		if header == "aggregateVersion" { // has no position yet
