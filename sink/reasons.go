@@ -4,7 +4,6 @@ import (
 	"errors"
 	"regexp"
 	"strconv"
-	"strings"
 
 	"github.com/segmentio/kafka-go"
 
@@ -25,8 +24,8 @@ const NoLeader = "LEADER_NOT_AVAILABLE"
 // NoEnd is the Reason of a hold whose partition reports no end offset, or one that is too low.
 const NoEnd = "OFFSET_NOT_AVAILABLE"
 
-// notCreated precedes Kafka's error about a missing topic that the sink has failed to create.
-const notCreated = "the topic does not exist, and cannot be made"
+// errNotCreated wraps Kafka's error about a missing topic that the sink has failed to create.
+var errNotCreated = errors.New("the topic does not exist, and cannot be made")
 
 // refusedTime matches a broker's message for INVALID_TIMESTAMP: the timestamp, and the earliest one allowed.
 var refusedTime = regexp.MustCompile(`Timestamp (-?\d+) .*\[(-?\d+), -?\d+\]`)
@@ -45,7 +44,7 @@ func FailureOf(err error) *stored.Failure {
 		if f.Code = stored.TimestampTooNew; refused < earliest { // the latest allowed time may have overflowed
 			f.Code = stored.TimestampTooOld
 		}
-	} else if strings.Contains(e.Detail, notCreated) {
+	} else if errors.Is(e, errNotCreated) {
 		f.Code = stored.TopicNotCreated
 	}
 	return f

@@ -494,6 +494,10 @@ func (k *Kafka) holdMissingPartition(l *lane) {
 func (k *Kafka) holdTopic(t *topic, err error) {
 	v := client.Classify(err)
 	detail := client.ErrorText(err)
+	var kind error
+	if errors.Is(err, errNotCreated) {
+		kind = errNotCreated
+	}
 	cause := k.contact.withAddresses(v)
 	unreachable := t.uncreatable && (client.IsDialFailure(v.Reason) || v.Reason == client.ReasonConnection)
 	if missing := client.ClassifyCode(kafka.UnknownTopicOrPartition); v.Reason == missing.Reason || t.uncreatable {
@@ -509,6 +513,7 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 			}
 		case v.Reason == client.ClassifyCode(kafka.TopicAlreadyExists).Reason:
 			detail, by = "the cluster reports the topic as missing, but refuses to create it because it already exists", v.Hint
+			kind = nil
 		case v.Reason == TopicDenied, v.Reason == "CLUSTER_AUTHORIZATION_FAILED":
 			by = problem.Do("grant CREATE on the topic to walpost's principal, or %s", by)
 		case v.Reason == client.ClassifyCode(kafka.InvalidTopic).Reason:
@@ -538,7 +543,7 @@ func (k *Kafka) holdTopic(t *topic, err error) {
 	if unreachable { // the quarantine goes by the hold's reason, and the operator by the error's
 		v = cause
 	}
-	t.hold.Err = failure(t.name, -1, v, detail)
+	t.hold.Err = &client.Error{Topic: t.name, Partition: -1, Verdict: v, Detail: detail, Kind: kind}
 }
 
 // mayCreate says whether another topic may be made. The application's events decide about the
@@ -605,7 +610,7 @@ func (k *Kafka) createTopics(ctx context.Context, names []string) {
 			continue // the broker that was asked for it may not know of it yet: one that has just started takes seconds
 		}
 		t.uncreatable = true
-		k.holdTopic(t, fmt.Errorf("%s: %w", notCreated, err))
+		k.holdTopic(t, fmt.Errorf("%w: %w", errNotCreated, err))
 	}
 }
 

@@ -33,6 +33,7 @@ type Error struct {
 	Partition int32  // -1 for the whole topic
 	Verdict   Verdict
 	Detail    string // see ErrorText
+	Kind      error  // a sentinel for errors.Is, or nil
 	// Pending is set by Reach if the time ran out before any request had failed.
 	Pending bool
 }
@@ -54,6 +55,9 @@ func (e *Error) Error() string {
 	}
 	return where + ": " + e.Detail + " (" + e.Verdict.Reason + ")"
 }
+
+// Is reports whether target is the error's kind.
+func (e *Error) Is(target error) bool { return errors.Is(e.Kind, target) }
 
 // Remedy returns what to do.
 func (e *Error) Remedy() *problem.Remedy { return e.Verdict.Hint }
