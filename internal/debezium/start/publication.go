@@ -21,6 +21,8 @@ type Step struct {
 	Statement string
 	// Note says what the statement adds or leaves out; it may be empty.
 	Note string
+	// Added are the tables that the statement adds to an existing publication.
+	Added []catalog.Table
 }
 
 // Publication says what is to be done so that the publication publishes the
@@ -57,6 +59,7 @@ func Publication(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec
 	return &Step{
 		Text:      "publication " + name + " is extended with " + list + "; rows written earlier are not in the stream",
 		Statement: tables.AddStatement(name, lacking),
+		Added:     lacking,
 		Note:      "added " + list + "; rows written before are not in the stream",
 	}, nil
 }
@@ -113,18 +116,12 @@ func create(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, fou
 	}
 	step := Step{Text: "publication " + name + " is created", Statement: statement(spec, "table "+tables.Quoted(captured), operations)}
 	switch spec.PublicationAutocreate {
-	case "disabled":
-		return nil, &problem.Error{
-			Kind: catalog.ErrPublication,
-			Text: fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is disabled", name),
-			Fix:  problem.Plain("create it: " + step.Statement),
+	case "disabled", "no_tables":
+		text := fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is %s", name, spec.PublicationAutocreate)
+		if spec.PublicationAutocreate == "no_tables" {
+			text += ": it would publish nothing"
 		}
-	case "no_tables":
-		return nil, &problem.Error{
-			Kind: catalog.ErrPublication,
-			Text: fmt.Sprintf("publication %q does not exist, and publication.autocreate.mode is no_tables: it would publish nothing", name),
-			Fix:  problem.Plain("create it: " + step.Statement),
-		}
+		return nil, &problem.Error{Kind: catalog.ErrPublication, Text: text, Fix: problem.Plain("create it: " + step.Statement)}
 	case "all_tables":
 		step.Statement += "; comment on publication " + pg.QuoteIdent(name) + " is " + pg.QuoteLiteral(allTablesComment)
 		if !deletes && needsOnlyInserts(spec, found) {
@@ -161,7 +158,9 @@ func widen(spec *connectorconfig.Spec, narrow Step) Step {
 // operations lists those that make records: inserts, updates that change a primary key, and deletes if they are wanted.
 // The list applies to all tables, so one without a usable replica identity limits it to inserts.
 func operations(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec, captured []catalog.Table, deletes bool) (list string, limit *pg.NoIdentity, err error) {
-	skipped := func(op string) bool { return spec.HasSkipped && slices.Contains(splitOperations(spec), op) }
+	skipped := func(op string) bool {
+		return spec.HasSkipped && slices.Contains(strings.Split(spec.SkippedOperations, ","), op)
+	}
 	if skipped("u") {
 		return "insert", nil, nil
 	}
@@ -172,10 +171,6 @@ func operations(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 		return "insert, update, delete", nil, nil
 	}
 	return "insert, update", nil, nil
-}
-
-func splitOperations(spec *connectorconfig.Spec) []string {
-	return strings.Split(strings.ReplaceAll(spec.SkippedOperations, " ", ""), ",")
 }
 
 func statement(spec *connectorconfig.Spec, target, operations string) string {

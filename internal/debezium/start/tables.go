@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/debezium/connectorconfig"
 	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/router"
@@ -274,7 +275,7 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 	widened := publication != nil && publication.AllTables && !publication.Update && len(found.Outbox) > 0
 	for _, c := range unfit {
 		switch lacks := missing(c, spec); {
-		case isDamagedOutbox(c, lacks, found.Outbox):
+		case isDamagedOutbox(c, spec, found.Outbox):
 			found.damaged = append(found.damaged, c)
 		case !outside(c.Table) && !widened:
 			others = append(others, c.String())
@@ -289,7 +290,7 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 	tables.CheckOwners(ctx, conn, found.Outbox)
 	switch {
 	case len(others) > 0:
-		text := "the connector captures non-outbox tables: " + shorten(others)
+		text := "the connector captures non-outbox tables: " + words.FirstNames(others)
 		if len(found.Outbox) == 0 && len(misses) == 1 {
 			text = "the connector's outbox table " + misses[0]
 		}
@@ -303,7 +304,7 @@ func selectWith(ctx context.Context, conn *pgx.Conn, spec *connectorconfig.Spec,
 		found.Outbox = left
 	case len(found.Outbox) == 0 && len(found.Others) > 0:
 		return found, &problem.Error{
-			Kind: catalog.ErrTable, Text: "the router's predicate excludes every table that the connector captures: " + shorten(catalog.TableNames(found.Others)),
+			Kind: catalog.ErrTable, Text: "the router's predicate excludes every table that the connector captures: " + words.FirstNames(catalog.TableNames(found.Others)),
 			Fix: problem.Plain("correct its pattern: " + wayToMatch(spec, found.Others[0])),
 		}
 	case len(found.Outbox) == 0:
@@ -330,13 +331,13 @@ func (s *Selection) fieldNames(c candidate, spec *connectorconfig.Spec) []string
 func (s *Selection) IsDamagedOutbox(table catalog.Table, columns []string, spec *connectorconfig.Spec, working []catalog.Table) bool {
 	c := candidate{Table: table, columns: columns}
 	c.columns = s.fieldNames(c, spec)
-	return isDamagedOutbox(c, missing(c, spec), working)
+	return isDamagedOutbox(c, spec, working)
 }
 
 // isDamagedOutbox distinguishes an outbox that lacks columns from a business table that the lists capture by mistake.
 // The former has the name of a working outbox in another schema, or lacks a single column.
-func isDamagedOutbox(c candidate, lacks string, working []catalog.Table) bool {
-	return slices.ContainsFunc(working, func(t catalog.Table) bool { return t.Name == c.Name || !strings.Contains(lacks, ", ") })
+func isDamagedOutbox(c candidate, spec *connectorconfig.Spec, working []catalog.Table) bool {
+	return slices.ContainsFunc(working, func(t catalog.Table) bool { return t.Name == c.Name || len(missingColumns(c, spec)) <= 1 })
 }
 
 // wayToMatch says what the predicate of the router compares.
@@ -376,10 +377,14 @@ func hiding(s *Selection) string {
 	return " after the connector's column lists are applied"
 }
 
-// missing names the router's columns that the table does not have.
+// missing is missingColumns for a message.
 func missing(c candidate, spec *connectorconfig.Spec) string {
+	return strings.Join(missingColumns(c, spec), ", ")
+}
+
+// missingColumns returns the router's columns that the table does not have.
+func missingColumns(c candidate, spec *connectorconfig.Spec) (lacks []string) {
 	r := &spec.Router
-	var lacks []string
 	for _, name := range []string{
 		cmp.Or(r.FieldEventID, "id"), cmp.Or(r.FieldEventKey, "aggregateid"), cmp.Or(r.FieldEventPayload, "payload"), cmp.Or(r.RouteByField, "aggregatetype"),
 	} {
@@ -387,14 +392,7 @@ func missing(c candidate, spec *connectorconfig.Spec) string {
 			lacks = append(lacks, name)
 		}
 	}
-	return strings.Join(lacks, ", ")
-}
-
-func shorten(names []string) string {
-	if len(names) > 8 {
-		return strings.Join(names[:8], ", ") + fmt.Sprintf(" and %d more", len(names)-8)
-	}
-	return strings.Join(names, ", ")
+	return lacks
 }
 
 // A publication lists the partitions of a table that is published under their names, and

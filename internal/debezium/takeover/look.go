@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -209,14 +208,10 @@ func (p *Plan) lookAtPublication(ctx context.Context, conn *pgx.Conn, opt *Optio
 	if p.Publication.Step, err = start.Publication(ctx, conn, &spec, p.selected); err != nil {
 		return p.decide(err)
 	}
+	there := slices.Clone(p.Tables)
 	if s := p.Publication.Step; s != nil {
+		there = slices.DeleteFunc(there, func(t catalog.Table) bool { return slices.Contains(s.Added, t) })
 		p.find(LevelFinding, s.Text, problem.Do("walpost does this at startup; publish earlier rows from the table if they are not in Kafka yet"))
-	}
-	var there []catalog.Table
-	for _, t := range p.Tables {
-		if s := p.Publication.Step; s == nil || !strings.Contains(s.Statement, pg.QuoteQualified(t.Schema, t.Name)) {
-			there = append(there, t)
-		}
 	}
 	published, err := catalog.CheckPublication(ctx, conn, opt.Publication, there)
 	if err != nil {
@@ -316,7 +311,7 @@ select case when r.rolsuper then (select rolsuper from pg_roles where rolname = 
   from pg_stat_activity a join pg_roles r on r.oid = a.usesysid where a.pid = $1`
 
 func (p *Plan) lookAtHolder(ctx context.Context, conn *pgx.Conn, opt *Options) error {
-	if p.Slot.Active && strings.HasPrefix(p.Slot.HolderApplication, ours) {
+	if isOurs(p.Slot) {
 		p.find(LevelFinding, "another walpost instance is already using the slot: this instance would stand by until it stops", problem.Do("see %q", walpost.Status))
 		return nil
 	}
