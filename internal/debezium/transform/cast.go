@@ -1,6 +1,7 @@
 package transform
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"math"
@@ -9,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -34,35 +34,27 @@ var castTypes = map[string]kafkaconnect.Type{
 	"FLOAT32": kafkaconnect.Float32, "FLOAT64": kafkaconnect.Float64, "BOOLEAN": kafkaconnect.Boolean, "STRING": kafkaconnect.String,
 }
 
-func newCast(side side, s *settings) (transform, error) {
-	t := &cast{side: side, fields: map[string]kafkaconnect.Type{}}
-	spec, err := s.needList("spec")
-	if err != nil {
-		return nil, err
-	}
+func newCast(s *settings) transform {
+	t := &cast{side: s.side, fields: map[string]kafkaconnect.Type{}}
+	spec := s.needList("spec")
 	for _, item := range spec {
 		parts := strings.Split(item, ":")
-		typ, ok := castTypes[strings.ToUpper(strings.TrimSpace(parts[len(parts)-1]))]
-		if !ok || len(parts) > 2 || len(parts) == 1 && len(spec) > 1 {
-			return nil, &Error{
-				Option: "spec", Err: problem.New(strconv.Quote(item)+" is not a valid cast in Kafka Connect",
-					"use field:type, separated by commas, or a single type; a type is int8, int16, int32, int64, float32, float64, boolean or string"),
-			}
-		}
-		if len(parts) == 1 {
+		switch typ, ok := castTypes[strings.ToUpper(strings.TrimSpace(parts[len(parts)-1]))]; {
+		case !ok || len(parts) > 2 || len(parts) == 1 && len(spec) > 1:
+			s.fail("spec", strconv.Quote(item)+" is not a valid cast in Kafka Connect",
+				"use field:type, separated by commas, or a single type; a type is int8, int16, int32, int64, float32, float64, boolean or string")
+		case len(parts) == 1:
 			t.whole = typ
-			continue
+		default:
+			t.fields[strings.TrimSpace(parts[0])] = typ
 		}
-		t.fields[strings.TrimSpace(parts[0])] = typ
 	}
-	if t.defaults, err = s.defaults(); err != nil {
-		return nil, err
-	}
-	if t.text, err = kafkaconnect.New(kafkaconnect.ClassString, kafkaconnect.RoleValue, nil, kafkaconnect.Options{JavaVersion: s.opt.Java}); err != nil {
-		return nil, err
-	}
-	t.logical, err = kafkaconnect.New(kafkaconnect.ClassSimpleHeader, kafkaconnect.RoleHeader, nil, kafkaconnect.Options{JavaVersion: s.opt.Java})
-	return t, err
+	t.defaults = s.defaults()
+	var textErr, logicalErr error
+	t.text, textErr = kafkaconnect.New(kafkaconnect.ClassString, kafkaconnect.RoleValue, nil, kafkaconnect.Options{JavaVersion: s.opt.Java})
+	t.logical, logicalErr = kafkaconnect.New(kafkaconnect.ClassSimpleHeader, kafkaconnect.RoleHeader, nil, kafkaconnect.Options{JavaVersion: s.opt.Java})
+	s.err = cmp.Or(s.err, textErr, logicalErr)
+	return t
 }
 
 func (t *cast) apply(r *Record) (bool, error) {

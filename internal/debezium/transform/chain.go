@@ -41,18 +41,23 @@ type transform interface {
 	apply(r *Record) (keep bool, err error)
 }
 
-// settings are the options of a transform while it is made.
+// settings are the options of a transform while it is made. They keep the first fault, after which the transform is
+// discarded.
 type settings struct {
 	values map[string]string
 	opt    *Options
+	side   side
+	err    error
 }
 
 // builder makes a transform of its options.
 type builder struct {
-	make func(s *settings) (transform, error)
+	make func(s *settings) transform
 	// early says that it can stand in front of the router: it looks at topic and
 	// headers alone.
 	early bool
+	// sided says that the class's name ends in $Key or $Value.
+	sided bool
 }
 
 // kafka is where the transforms of Kafka itself are.
@@ -60,32 +65,22 @@ const kafka = "org.apache.kafka.connect.transforms."
 
 // classes that there are, without package.
 var classes = map[string]builder{
-	"InsertHeader":             {newInsertHeader, true},
-	"DropHeaders":              {newDropHeaders, true},
-	"RegexRouter":              {newRegexRouter, true},
-	"Filter":                   {newFilter, true},
-	"TimestampRouter":          {newTimestampRouter, false},
-	"HeaderFrom$Key":           {ofKey(newHeaderFrom), false},
-	"HeaderFrom$Value":         {ofValue(newHeaderFrom), false},
-	"InsertField$Key":          {ofKey(newInsertField), false},
-	"InsertField$Value":        {ofValue(newInsertField), false},
-	"ReplaceField$Key":         {ofKey(newReplaceField), false},
-	"ReplaceField$Value":       {ofValue(newReplaceField), false},
-	"SetSchemaMetadata$Key":    {ofKey(newSetSchemaMetadata), false},
-	"SetSchemaMetadata$Value":  {ofValue(newSetSchemaMetadata), false},
-	"HoistField$Key":           {ofKey(newHoistField), false},
-	"HoistField$Value":         {ofValue(newHoistField), false},
-	"ExtractField$Key":         {ofKey(newExtractField), false},
-	"ExtractField$Value":       {ofValue(newExtractField), false},
-	"Cast$Key":                 {ofKey(newCast), false},
-	"Cast$Value":               {ofValue(newCast), false},
-	"TimestampConverter$Key":   {ofKey(newTimestampConverter), false},
-	"TimestampConverter$Value": {ofValue(newTimestampConverter), false},
-	"MaskField$Key":            {ofKey(newMaskField), false},
-	"MaskField$Value":          {ofValue(newMaskField), false},
-	"Flatten$Key":              {ofKey(newFlatten), false},
-	"Flatten$Value":            {ofValue(newFlatten), false},
-	"ValueToKey":               {newValueToKey, false},
+	"InsertHeader":       {make: newInsertHeader, early: true},
+	"DropHeaders":        {make: newDropHeaders, early: true},
+	"RegexRouter":        {make: newRegexRouter, early: true},
+	"Filter":             {make: newFilter, early: true},
+	"TimestampRouter":    {make: newTimestampRouter},
+	"HeaderFrom":         {make: newHeaderFrom, sided: true},
+	"InsertField":        {make: newInsertField, sided: true},
+	"ReplaceField":       {make: newReplaceField, sided: true},
+	"SetSchemaMetadata":  {make: newSetSchemaMetadata, sided: true},
+	"HoistField":         {make: newHoistField, sided: true},
+	"ExtractField":       {make: newExtractField, sided: true},
+	"Cast":               {make: newCast, sided: true},
+	"TimestampConverter": {make: newTimestampConverter, sided: true},
+	"MaskField":          {make: newMaskField, sided: true},
+	"Flatten":            {make: newFlatten, sided: true},
+	"ValueToKey":         {make: newValueToKey},
 }
 
 // debezium is where its own transforms are.
@@ -93,12 +88,12 @@ const debezium = "io.debezium.transforms."
 
 // ofDebezium are classes of Debezium beside its router.
 var ofDebezium = map[string]builder{
-	"ExtractNewRecordState":       {newUnwrap, false},
-	"TimezoneConverter":           {newIdle, false},
-	"ExtractChangedRecordState":   {newIdle, false},
-	"ExtractSchemaToNewRecord":    {newIdle, false},
-	"partitions.PartitionRouting": {newIdle, false},
-	"SchemaChangeEventFilter":     {func(*settings) (transform, error) { return idle{}, nil }, true}, // PostgreSQL has no such events
+	"ExtractNewRecordState":       {make: newUnwrap},
+	"TimezoneConverter":           {make: newIdle},
+	"ExtractChangedRecordState":   {make: newIdle},
+	"ExtractSchemaToNewRecord":    {make: newIdle},
+	"partitions.PartitionRouting": {make: newIdle},
+	"SchemaChangeEventFilter":     {make: func(*settings) transform { return idle{} }, early: true}, // PostgreSQL has no such events
 }
 
 // find gives the builder of a class, which Connect lets be written without its
@@ -109,12 +104,9 @@ func find(class string) (builder, bool) {
 			return b, true
 		}
 	}
-	name := strings.TrimPrefix(class, kafka)
-	if strings.Contains(name, ".") {
-		return builder{}, false
-	}
+	name, suffix, sided := strings.Cut(strings.TrimPrefix(class, kafka), "$")
 	b, ok := classes[name]
-	return b, ok
+	return b, ok && b.sided == sided && (!sided || suffix == "Key" || suffix == "Value")
 }
 
 // NamesTopics says that a transform of this class can change the topic.
@@ -132,15 +124,8 @@ func Stamps(list []Config) bool {
 // Drops says that one of the transforms can take a header away.
 func Drops(list []Config, header string) bool {
 	return slices.ContainsFunc(list, func(c Config) bool {
-		if !strings.HasSuffix(c.Class, "DropHeaders") {
-			return false
-		}
-		for name := range strings.SplitSeq(c.Options["headers"], ",") {
-			if strings.TrimSpace(name) == header {
-				return true
-			}
-		}
-		return false
+		s := settings{values: c.Options}
+		return strings.HasSuffix(c.Class, "DropHeaders") && slices.Contains(s.list("headers"), header)
 	})
 }
 
@@ -157,14 +142,6 @@ func (s side) of(r *Record) *Datum {
 		return &r.Key
 	}
 	return &r.Value
-}
-
-func ofKey(make func(side, *settings) (transform, error)) func(*settings) (transform, error) {
-	return func(s *settings) (transform, error) { return make(keySide, s) }
-}
-
-func ofValue(make func(side, *settings) (transform, error)) func(*settings) (transform, error) {
-	return func(s *settings) (transform, error) { return make(valueSide, s) }
 }
 
 // step is a transform with its predicate.
@@ -216,16 +193,16 @@ func NewEarly(list []Config, opt Options) (*Chain, error) {
 	return New(list, opt)
 }
 
-func newStep(c *Config, opt *Options) (step, error) {
+func newStep(c *Config, opt *Options) (_ step, err error) {
 	b, ok := find(c.Class)
 	if !ok {
 		return step{}, missing(c.Class)
 	}
-	t, err := b.make(&settings{values: c.Options, opt: opt})
-	if err != nil {
-		return step{}, err
+	s := step{alias: c.Alias, early: b.early, onValue: strings.HasSuffix(c.Class, "$Value")}
+	options := &settings{values: c.Options, opt: opt, side: side(s.onValue)}
+	if s.transform = b.make(options); options.err != nil {
+		return step{}, options.err
 	}
-	s := step{alias: c.Alias, transform: t, early: b.early, onValue: strings.HasSuffix(c.Class, "$Value")}
 	if c.Predicate != nil {
 		s.predicate, err = NewPredicate(c.Predicate)
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -15,25 +14,20 @@ type extractField struct {
 	defaults bool
 }
 
-func newExtractField(side side, s *settings) (transform, error) {
-	t := &extractField{side: side}
-	name, err := s.need("field")
-	if err != nil {
-		return nil, err
-	}
-	t.path = []string{name}
-	switch v, _ := s.text("field.syntax.version"); strings.ToUpper(v) {
+func newExtractField(s *settings) transform {
+	name := s.need("field")
+	path := []string{name}
+	switch strings.ToUpper(s.textOr("field.syntax.version", "")) {
 	case "", "V1":
 	case "V2":
 		if strings.Contains(name, "`") {
-			return nil, &Error{Option: "field", Err: problem.New("walpost does not support backticks in a path", "use field names without dots")}
+			s.fail("field", "walpost does not support backticks in a path", "use field names without dots")
 		}
-		t.path = strings.Split(name, ".")
+		path = strings.Split(name, ".")
 	default:
-		return nil, &Error{Option: "field.syntax.version", Err: problem.New("neither V1 nor V2", "use V1 or V2")}
+		s.fail("field.syntax.version", "neither V1 nor V2", "use V1 or V2")
 	}
-	t.defaults, err = s.defaults()
-	return t, err
+	return &extractField{side: s.side, path: path, defaults: s.defaults()}
 }
 
 func (t *extractField) apply(r *Record) (bool, error) {

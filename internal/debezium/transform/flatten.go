@@ -14,12 +14,8 @@ type flatten struct {
 	list      []kafkaconnect.Value
 }
 
-func newFlatten(side side, s *settings) (transform, error) {
-	t := &flatten{side: side, delimiter: "."}
-	if v, set := s.text("delimiter"); set {
-		t.delimiter = v
-	}
-	return t, nil
+func newFlatten(s *settings) transform {
+	return &flatten{side: s.side, delimiter: s.textOr("delimiter", ".")}
 }
 
 func (t *flatten) apply(r *Record) (bool, error) {

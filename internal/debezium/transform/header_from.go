@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -26,28 +25,18 @@ type headerPlan struct {
 	keep []int
 }
 
-func newHeaderFrom(side side, s *settings) (transform, error) {
-	t := &headerFrom{side: side}
-	var err error
-	if t.fields, err = s.needList("fields"); err != nil {
-		return nil, err
-	}
-	if t.headers, err = s.needList("headers"); err != nil {
-		return nil, err
-	}
+func newHeaderFrom(s *settings) transform {
+	t := &headerFrom{side: s.side, fields: s.needList("fields"), headers: s.needList("headers")}
 	if len(t.fields) != len(t.headers) {
-		return nil, &Error{Option: "headers", Err: problem.New("Kafka Connect requires the same number of headers and fields", "use one header for each field")}
+		s.fail("headers", "Kafka Connect requires the same number of headers and fields", "use one header for each field")
 	}
-	operation, err := s.need("operation")
-	if err != nil {
-		return nil, err
-	}
+	operation := s.need("operation")
 	if operation != "move" && operation != "copy" {
-		return nil, &Error{Option: "operation", Err: problem.New("neither move nor copy", "use move or copy")}
+		s.fail("operation", "neither move nor copy", "use move or copy")
 	}
 	t.move = operation == "move"
-	t.defaults, err = s.defaults()
-	return t, err
+	t.defaults = s.defaults()
+	return t
 }
 
 func (t *headerFrom) apply(r *Record) (bool, error) {

@@ -10,10 +10,7 @@ type hoistField struct {
 	list    [1]kafkaconnect.Value
 }
 
-func newHoistField(side side, s *settings) (transform, error) {
-	name, err := s.need("field")
-	return &hoistField{side: side, name: name}, err
-}
+func newHoistField(s *settings) transform { return &hoistField{side: s.side, name: s.need("field")} }
 
 func (t *hoistField) apply(r *Record) (bool, error) {
 	d := t.side.of(r)

@@ -3,7 +3,6 @@ package transform
 import (
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -23,8 +22,8 @@ type inserted struct {
 	optional bool
 }
 
-func newInsertField(side side, s *settings) (transform, error) {
-	t := &insertField{side: side}
+func newInsertField(s *settings) transform {
+	t := &insertField{side: s.side}
 	for _, o := range []struct {
 		name string
 		into *inserted
@@ -37,19 +36,18 @@ func newInsertField(side side, s *settings) (transform, error) {
 		}
 	}
 	if _, set := s.text("offset.field"); set {
-		return nil, &Error{Option: "offset.field", Err: problem.New("a record has no offset before it is written, so Debezium's task fails", "remove it")}
+		s.fail("offset.field", "a record has no offset before it is written, so Debezium's task fails", "remove it")
 	}
 	if t.topic.name+t.partition.name+t.timestamp.name+t.fixed.name == "" {
-		return nil, &Error{Err: problem.New("it inserts nothing, which Kafka Connect does not accept",
-			"set static.field and static.value, or remove the transform")}
+		s.fail("", "it inserts nothing, which Kafka Connect does not accept",
+			"set static.field and static.value, or remove the transform")
 	}
 	value, set := s.text("static.value")
 	if t.value = []byte(value); t.fixed.name != "" && !set {
-		return nil, &Error{Option: "static.field", Err: problem.New("there is no static.value, which Kafka Connect does not accept", "add static.value")}
+		s.fail("static.field", "there is no static.value, which Kafka Connect does not accept", "add static.value")
 	}
-	var err error
-	t.defaults, err = s.defaults()
-	return t, err
+	t.defaults = s.defaults()
+	return t
 }
 
 func (t *insertField) apply(r *Record) (bool, error) {

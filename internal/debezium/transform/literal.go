@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"math/big"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -122,7 +123,7 @@ func parseNumber(text string) (*kafkaconnect.Schema, kafkaconnect.Value, bool) {
 func decimal(text string) (unscaled *big.Int, scale int64, ok bool) {
 	mantissa, exponent := text, int64(0)
 	if i := strings.IndexAny(text, "eE"); i >= 0 {
-		n, err := parseInt(text[i+1:])
+		n, err := strconv.ParseInt(text[i+1:], 10, 64)
 		if err != nil || n > 1<<30 || n < -1<<30 {
 			return nil, 0, false
 		}

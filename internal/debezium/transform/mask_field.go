@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -18,18 +17,15 @@ type maskField struct {
 	list     []kafkaconnect.Value
 }
 
-func newMaskField(side side, s *settings) (transform, error) {
-	t := &maskField{side: side}
-	var err error
-	if t.fields, err = s.needList("fields"); err != nil {
-		return nil, err
-	}
+func newMaskField(s *settings) transform {
+	t := &maskField{side: s.side}
+	t.fields = s.needList("fields")
 	text, set := s.text("replacement")
 	if t.text = []byte(text); set && text == "" {
-		return nil, &Error{Option: "replacement", Err: problem.New("empty, which Kafka Connect does not accept", "set a non-empty value, or remove the option")}
+		s.fail("replacement", "empty, which Kafka Connect does not accept", "set a non-empty value, or remove the option")
 	}
-	t.defaults, err = s.defaults()
-	return t, err
+	t.defaults = s.defaults()
+	return t
 }
 
 func (t *maskField) apply(r *Record) (bool, error) {

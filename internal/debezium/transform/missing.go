@@ -18,7 +18,7 @@ var others = []string{
 // for the cause then looks at the name.
 func missing(class string) *Error {
 	if name, ok := strings.CutPrefix(class, kafka); ok { // walpost has all of them
-		if _, ok := classes[name+"$Value"]; ok {
+		if classes[name].sided {
 			return &Error{Err: problem.New("Kafka Connect does not accept it without $Key or $Value", "use "+name+"$Value, or "+name+"$Key")}
 		}
 		return &Error{Err: problem.New("Kafka Connect has no such transform, and does not accept the connector either", "correct its name, or remove it")}

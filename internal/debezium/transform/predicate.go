@@ -3,9 +3,6 @@ package transform
 import (
 	"slices"
 	"strings"
-
-	"github.com/walpost/walpost/internal/base/problem"
-	"github.com/walpost/walpost/internal/debezium/javaregex"
 )
 
 // predicates is where those of Kafka are.
@@ -26,21 +23,11 @@ func NewPredicate(c *Predicate) (*predicate, error) {
 	s := &settings{values: c.Options}
 	switch strings.TrimPrefix(c.Class, predicates) {
 	case "TopicNameMatches":
-		pattern, err := s.need("pattern")
-		if err != nil {
-			return nil, err
-		}
-		re, err := javaregex.Compile(pattern)
-		if err != nil {
-			return nil, &Error{Option: "pattern", Err: problem.New("unusable regular expression: "+err.Error(), problem.HintOr(err, "correct the option's value"))}
-		}
+		re := s.regex("pattern")
 		known := names[bool]{}
 		p.test = func(r *Record) bool { return known.get(r.Topic, func() bool { return re.MatchWhole(r.Topic) }) }
 	case "HasHeaderKey":
-		name, err := s.need("name")
-		if err != nil {
-			return nil, err
-		}
+		name := s.need("name")
 		p.test = func(r *Record) bool {
 			return slices.ContainsFunc(r.Headers, func(h Header) bool { return h.Name == name })
 		}
@@ -51,9 +38,9 @@ func NewPredicate(c *Predicate) (*predicate, error) {
 		if strings.HasPrefix(c.Class, predicates) { // walpost has all of them
 			text = "Kafka Connect has no such predicate, and does not accept the connector either"
 		}
-		return nil, &Error{Err: problem.New(text, "use TopicNameMatches, HasHeaderKey or RecordIsTombstone")}
+		s.fail("", text, "use TopicNameMatches, HasHeaderKey or RecordIsTombstone")
 	}
-	return p, nil
+	return p, s.err
 }
 
 // names keeps what was found out about topics.

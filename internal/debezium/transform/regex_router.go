@@ -13,23 +13,18 @@ type regexRouter struct {
 	known       names[string]
 }
 
-func newRegexRouter(s *settings) (transform, error) {
-	pattern, err := s.need("regex")
-	if err != nil {
-		return nil, err
+func newRegexRouter(s *settings) transform {
+	s.need("regex") // a missing option is reported before an unusable one
+	text := s.need("replacement")
+	t := &regexRouter{regex: s.regex("regex"), known: names[string]{}}
+	if s.err != nil {
+		return nil
 	}
-	text, err := s.need("replacement")
-	if err != nil {
-		return nil, err
-	}
-	t := &regexRouter{known: names[string]{}}
-	if t.regex, err = javaregex.Compile(pattern); err != nil {
-		return nil, &Error{Option: "regex", Err: problem.New("unusable regular expression: "+err.Error(), problem.HintOr(err, "correct the option's value"))}
-	}
+	var err error
 	if t.replacement, err = t.regex.Replacement(text); err != nil {
-		return nil, &Error{Option: "replacement", Err: problem.New("Debezium starts, but fails on every record: "+err.Error(), problem.HintOr(err, "correct the option's value"))}
+		s.fail("replacement", "Debezium starts, but fails on every record: "+err.Error(), problem.HintOr(err, "correct the option's value"))
 	}
-	return t, nil
+	return t
 }
 
 func (t *regexRouter) apply(r *Record) (bool, error) {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -24,8 +23,8 @@ type fieldPlan struct {
 	from   []int
 }
 
-func newReplaceField(side side, s *settings) (transform, error) {
-	t := &replaceField{side: side, exclude: s.list("exclude"), include: s.list("include"), renames: map[string]string{}}
+func newReplaceField(s *settings) transform {
+	t := &replaceField{side: s.side, exclude: s.list("exclude"), include: s.list("include"), renames: map[string]string{}}
 	// The names that Kafka 4 does not have any more.
 	if t.exclude == nil {
 		t.exclude = s.list("blacklist")
@@ -36,13 +35,12 @@ func newReplaceField(side side, s *settings) (transform, error) {
 	for _, pair := range s.list("renames") {
 		from, to, ok := strings.Cut(pair, ":")
 		if !ok || from == "" || to == "" || strings.Contains(to, ":") {
-			return nil, &Error{Option: "renames", Err: problem.New("an entry is not an old:new pair, which Kafka Connect requires", "use old:new, separated by commas")}
+			s.fail("renames", "an entry is not an old:new pair, which Kafka Connect requires", "use old:new, separated by commas")
 		}
 		t.renames[from] = to
 	}
-	var err error
-	t.defaults, err = s.defaults()
-	return t, err
+	t.defaults = s.defaults()
+	return t
 }
 
 func (t *replaceField) apply(r *Record) (bool, error) {

@@ -2,8 +2,8 @@ package transform
 
 import (
 	"errors"
+	"strconv"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -17,24 +17,22 @@ type setSchemaMetadata struct {
 	list     []kafkaconnect.Value
 }
 
-func newSetSchemaMetadata(side side, s *settings) (transform, error) {
-	t := &setSchemaMetadata{side: side}
+func newSetSchemaMetadata(s *settings) transform {
+	t := &setSchemaMetadata{side: s.side}
 	name, named := s.text("schema.name")
 	t.name = name
 	if text, set := s.text("schema.version"); set {
-		n, err := parseInt(text)
-		if err != nil || n != int64(int32(n)) {
-			return nil, &Error{Option: "schema.version", Err: problem.New("not a whole number", "use a number")}
+		n, err := strconv.ParseInt(text, 10, 32)
+		if err != nil {
+			s.fail("schema.version", "not a whole number", "use a number")
 		}
-		v := int32(n)
-		t.version = &v
+		t.version = new(int32(n))
 	} else if !named {
-		return nil, &Error{Err: problem.New("neither schema.name nor schema.version is set, which Kafka Connect does not accept",
-			"set one of them, or remove the transform")}
+		s.fail("", "neither schema.name nor schema.version is set, which Kafka Connect does not accept",
+			"set one of them, or remove the transform")
 	}
-	var err error
-	t.defaults, err = s.defaults()
-	return t, err
+	t.defaults = s.defaults()
+	return t
 }
 
 func (t *setSchemaMetadata) apply(r *Record) (bool, error) {

@@ -1,11 +1,13 @@
 package transform
 
 import (
+	"cmp"
 	"errors"
-	"strconv"
+	"slices"
 	"strings"
 
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/debezium/javaregex"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -15,12 +17,43 @@ func (s *settings) text(name string) (value string, set bool) {
 	return strings.TrimSpace(value), set
 }
 
-func (s *settings) need(name string) (string, error) {
+// textOr is text with a default for an option that is not set.
+func (s *settings) textOr(name, standard string) string {
+	if v, set := s.text(name); set {
+		return v
+	}
+	return standard
+}
+
+// fail records a fault of an option, or of the class if option is empty.
+func (s *settings) fail(option, text, hint string) {
+	if s.err == nil {
+		s.err = &Error{Option: option, Err: problem.New(text, hint)}
+	}
+}
+
+func (s *settings) need(name string) string {
 	v, set := s.text(name)
 	if !set {
-		return "", &Error{Option: name, Err: problem.New("not set, and Kafka Connect has no default", "add "+name)}
+		s.fail(name, "not set, and Kafka Connect has no default", "add "+name)
 	}
-	return v, nil
+	return v
+}
+
+// regex compiles a required option. It returns nil after a fault.
+func (s *settings) regex(name string) *javaregex.Regexp {
+	re, err := javaregex.Compile(s.need(name))
+	if err != nil {
+		s.fail(name, "unusable regular expression: "+err.Error(), problem.HintOr(err, "correct the option's value"))
+		return nil
+	}
+	return re
+}
+
+func (s *settings) dateFormat(name, standard string) *dateFormat {
+	format, err := newDateFormat(name, s.textOr(name, standard))
+	s.err = cmp.Or(s.err, err)
+	return format
 }
 
 // list cuts at commas, as Kafka does: an empty text is no item.
@@ -36,32 +69,24 @@ func (s *settings) list(name string) []string {
 	return items
 }
 
-func (s *settings) needList(name string) ([]string, error) {
-	if _, err := s.need(name); err != nil {
-		return nil, err
+func (s *settings) needList(name string) []string {
+	if s.need(name) == "" {
+		s.fail(name, "empty, which Kafka Connect does not accept", "use a comma-separated list of names")
 	}
-	list := s.list(name)
-	if len(list) == 0 {
-		return nil, &Error{Option: name, Err: problem.New("empty, which Kafka Connect does not accept", "use a comma-separated list of names")}
-	}
-	return list, nil
+	return s.list(name)
 }
 
-func (s *settings) boolean(name string, standard bool) (bool, error) {
-	v, set := s.text(name)
-	switch {
-	case !set:
-		return standard, nil
-	case strings.EqualFold(v, "true"):
-		return true, nil
-	case strings.EqualFold(v, "false"):
-		return false, nil
+// flag reads an option whose default is true.
+func (s *settings) flag(name string) bool {
+	v := s.textOr(name, "true")
+	if !strings.EqualFold(v, "true") && !strings.EqualFold(v, "false") {
+		s.fail(name, "neither true nor false", "use true or false")
 	}
-	return false, &Error{Option: name, Err: problem.New("neither true nor false", "use true or false")}
+	return strings.EqualFold(v, "true")
 }
 
 // defaults says whether an SQL default takes the place of null.
-func (s *settings) defaults() (bool, error) { return s.boolean("replace.null.with.default", true) }
+func (s *settings) defaults() bool { return s.flag("replace.null.with.default") }
 
 // member is a field's value as Connect's getters give it.
 func member(d *Datum, i int, defaults bool) kafkaconnect.Value {
@@ -77,12 +102,7 @@ func member(d *Datum, i int, defaults bool) kafkaconnect.Value {
 
 // fieldOf finds a field; -1: there is none.
 func fieldOf(s *kafkaconnect.Schema, name string) int {
-	for i := range s.Fields {
-		if s.Fields[i].Name == name {
-			return i
-		}
-	}
-	return -1
+	return slices.IndexFunc(s.Fields, func(f kafkaconnect.Field) bool { return f.Name == name })
 }
 
 // distinct is Connect's check of a struct that is made: no two fields have one name.
@@ -153,5 +173,3 @@ func needStruct(d *Datum, purpose string) error {
 	return errors.New("it needs a value with fields for " + purpose + ", and the record has " + what +
 		"; only an envelope or an expanded payload has fields")
 }
-
-func parseInt(text string) (int64, error) { return strconv.ParseInt(text, 10, 64) }

@@ -5,7 +5,6 @@ import (
 	"math"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -27,35 +26,27 @@ const (
 	millisPerDay  = 24 * 60 * 60 * 1000
 )
 
-func newTimestampConverter(side side, s *settings) (transform, error) {
-	t := &timestampConverter{side: side}
+func newTimestampConverter(s *settings) transform {
+	t := &timestampConverter{side: s.side}
 	t.field, _ = s.text("field")
-	var err error
-	if t.target, err = s.need("target.type"); err != nil {
-		return nil, err
-	}
+	t.target = s.need("target.type")
 	if !strings.Contains(" string unix Date Time Timestamp ", " "+t.target+" ") {
-		return nil, &Error{Option: "target.type", Err: problem.New("Kafka Connect does not accept this value", "use string, unix, Date, Time or Timestamp")}
+		s.fail("target.type", "Kafka Connect does not accept this value", "use string, unix, Date, Time or Timestamp")
 	}
 	pattern, _ := s.text("format")
 	if pattern == "" && t.target == "string" {
-		return nil, &Error{Option: "target.type", Err: problem.New("Kafka Connect requires a format for the target type string", "add format, such as yyyy-MM-dd'T'HH:mm:ss.SSS'Z'")}
+		s.fail("target.type", "Kafka Connect requires a format for the target type string", "add format, such as yyyy-MM-dd'T'HH:mm:ss.SSS'Z'")
 	}
 	if pattern != "" {
-		if t.format, err = newDateFormat("format", pattern); err != nil {
-			return nil, err
-		}
+		t.format = s.dateFormat("format", "")
 	}
-	precision, set := s.text("unix.precision")
-	if !set {
-		precision = "milliseconds"
-	}
+	precision := s.textOr("unix.precision", "milliseconds")
 	t.unit = map[string]int64{"seconds": 1e9, "milliseconds": nanosPerMilli, "microseconds": 1000, "nanoseconds": 1}[precision]
 	if t.unit == 0 {
-		return nil, &Error{Option: "unix.precision", Err: problem.New("Kafka Connect does not accept this value", "use seconds, milliseconds, microseconds or nanoseconds")}
+		s.fail("unix.precision", "Kafka Connect does not accept this value", "use seconds, milliseconds, microseconds or nanoseconds")
 	}
-	t.defaults, err = s.defaults()
-	return t, err
+	t.defaults = s.defaults()
+	return t
 }
 
 func (t *timestampConverter) apply(r *Record) (bool, error) {

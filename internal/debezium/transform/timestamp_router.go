@@ -13,18 +13,12 @@ type timestampRouter struct {
 	known       names[string] // topics at stamp
 }
 
-func newTimestampRouter(s *settings) (transform, error) {
-	t := &timestampRouter{format: "${topic}-${timestamp}", known: names[string]{}}
-	if v, set := s.text("topic.format"); set {
-		t.format = v
+func newTimestampRouter(s *settings) transform {
+	return &timestampRouter{
+		format: s.textOr("topic.format", "${topic}-${timestamp}"),
+		time:   s.dateFormat("timestamp.format", "yyyyMMdd"),
+		known:  names[string]{},
 	}
-	pattern := "yyyyMMdd"
-	if v, set := s.text("timestamp.format"); set {
-		pattern = v
-	}
-	var err error
-	t.time, err = newDateFormat("timestamp.format", pattern)
-	return t, err
 }
 
 func (t *timestampRouter) apply(r *Record) (bool, error) {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 )
 
@@ -36,15 +35,13 @@ type rowPlan struct {
 // place is where a value stands in the event; block is -1 for the event itself.
 type place struct{ block, field int }
 
-func newUnwrap(s *settings) (transform, error) {
+func newUnwrap(s *settings) transform {
 	t := &unwrap{}
 	mode, set := s.text("delete.tombstone.handling.mode")
 	mode = strings.ToLower(mode)
 	switch {
 	case !set && s.opt.OldDeletes:
-		if err := t.oldModes(s); err != nil {
-			return nil, err
-		}
+		t.oldModes(s)
 	case !set:
 		t.deletes = emptyDelete
 	case mode == "rewrite-with-tombstone":
@@ -52,25 +49,24 @@ func newUnwrap(s *settings) (transform, error) {
 	case slices.Contains([]string{dropDelete, emptyDelete, noDelete, rewriteDelete}, mode):
 		t.deletes = mode
 	default:
-		return nil, &Error{Option: "delete.tombstone.handling.mode", Err: problem.New("Debezium does not accept this value", "use drop, tombstone, rewrite, rewrite-with-tombstone or delete-to-tombstone")}
+		s.fail("delete.tombstone.handling.mode", "Debezium does not accept this value", "use drop, tombstone, rewrite, rewrite-with-tombstone or delete-to-tombstone")
 	}
 	t.fields, t.headers = references(s, "add.fields"), references(s, "add.headers")
 	if !s.opt.OtherTables {
-		return t, nil
+		return t
 	}
 	for _, name := range []string{"route.by.field", "drop.fields.header.name"} {
 		if v, _ := s.text(name); v != "" {
-			return nil, &Error{Option: name, Err: problem.New("walpost does not support this option, which changes the events of non-outbox tables",
-				"remove it if consumers do not depend on it; otherwise keep using Debezium")}
+			s.fail(name, "walpost does not support this option, which changes the events of non-outbox tables",
+				"remove it if consumers do not depend on it; otherwise keep using Debezium")
 		}
 	}
-	return t, t.rewrites(s)
+	t.rewrites(s)
+	return t
 }
 
 // oldModes reads the options that Debezium had up to 3.1.
-func (t *unwrap) oldModes(s *settings) error {
-	drop, err := s.boolean("drop.tombstones", true)
-	t.tombstones = !drop
+func (t *unwrap) oldModes(s *settings) {
 	switch mode, _ := s.text("delete.handling.mode"); strings.ToLower(mode) {
 	case "", "drop":
 		t.deletes = dropDelete
@@ -79,26 +75,18 @@ func (t *unwrap) oldModes(s *settings) error {
 	case "rewrite":
 		t.deletes = rewriteDelete
 	default:
-		return &Error{Option: "delete.handling.mode", Err: problem.New("Debezium does not accept this value", "use drop, none or rewrite")}
+		s.fail("delete.handling.mode", "Debezium does not accept this value", "use drop, none or rewrite")
 	}
-	return err
+	t.tombstones = !s.flag("drop.tombstones")
 }
 
-func (t *unwrap) rewrites(s *settings) error {
+func (t *unwrap) rewrites(s *settings) {
 	if t.deletes != rewriteDelete {
-		return nil
+		return
 	}
 	for i, value := range []string{"false", "true"} {
-		options := map[string]string{"static.field": "__deleted", "static.value": value}
-		if v, set := s.text("replace.null.with.default"); set {
-			options["replace.null.with.default"] = v
-		}
-		var err error
-		if t.deleted[i], err = newInsertField(valueSide, &settings{values: options, opt: s.opt}); err != nil {
-			return err
-		}
+		t.deleted[i] = &insertField{side: valueSide, fixed: inserted{"__deleted", true}, value: []byte(value), defaults: s.defaults()}
 	}
-	return nil
 }
 
 // isChange says that a value is a change event.
@@ -198,10 +186,7 @@ type reference struct {
 
 // references reads a list such as op,source.ts_ms:at.
 func references(s *settings, option string) (list []reference) {
-	prefix := "__"
-	if v, set := s.text(option + ".prefix"); set {
-		prefix = v
-	}
+	prefix := s.textOr(option+".prefix", "__")
 	for _, item := range s.list(option) {
 		from, name, renamed := strings.Cut(item, ":")
 		r := reference{field: from, name: prefix + name}

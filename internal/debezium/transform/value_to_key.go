@@ -14,14 +14,11 @@ type valueToKey struct {
 	list     []kafkaconnect.Value
 }
 
-func newValueToKey(s *settings) (transform, error) {
+func newValueToKey(s *settings) transform {
 	t := &valueToKey{}
-	var err error
-	if t.fields, err = s.needList("fields"); err != nil {
-		return nil, err
-	}
-	t.defaults, err = s.defaults()
-	return t, err
+	t.fields = s.needList("fields")
+	t.defaults = s.defaults()
+	return t
 }
 
 func (t *valueToKey) apply(r *Record) (bool, error) {
