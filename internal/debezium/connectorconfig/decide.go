@@ -229,7 +229,7 @@ func (r *reading) near(s *setting, prefix string) (hint string, ok bool) {
 		}
 		for i := range group.rules {
 			if !strings.HasSuffix(group.rules[i].key, "*") {
-				names = append(names, group.prefix+group.rules[i].key)
+				names = append(names, strings.TrimPrefix(group.prefix, prefix)+group.rules[i].key)
 			}
 		}
 	}
@@ -237,9 +237,6 @@ func (r *reading) near(s *setting, prefix string) (hint string, ok bool) {
 		names = append(names, "key.converter", "value.converter", "header.converter")
 	}
 	key := strings.TrimPrefix(s.key, prefix)
-	for i := range names {
-		names[i] = strings.TrimPrefix(names[i], prefix)
-	}
 	found, ok := r.closest(key, names)
 	if !ok {
 		return "", false

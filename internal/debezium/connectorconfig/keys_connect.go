@@ -29,7 +29,7 @@ func connectRules() []rule {
 		{key: "config.providers", decide: ignore("Kafka Connect reads it only from the worker's file")},
 		{key: "config.providers.*", decide: ignore("Kafka Connect reads it only from the worker's file")},
 		{key: "errors.tolerance", decide: decideTolerance},
-		{key: "errors.max.retries", decide: decideMaxRetries},
+		{key: "errors.max.retries", decide: withValue(atLeast(-1), decideMaxRetries)},
 		{key: "errors.retry.timeout", decide: ignore(restart)},
 		{key: "errors.retry.delay.max.ms", decide: ignore(restart)},
 		{key: "errors.retry.delay.initial.ms", decide: ignore(restart)},
@@ -81,17 +81,12 @@ func decideTolerance(r *reading, s *setting) verdict {
 	}
 }
 
-func decideMaxRetries(_ *reading, s *setting) verdict {
-	n, hint := parseInt(s, -1)
-	switch {
-	case hint != "":
-		return malformed(s, hint)
-	case n == -1:
+func decideMaxRetries(_ *reading, _ *setting, n int) verdict {
+	if n == -1 {
 		return moot("walpost retries transient failures indefinitely")
-	default:
-		return differs(Ignored, "walpost retries transient failures indefinitely",
-			"Debezium stops after this many retries", "monitor readiness and the age of the oldest event instead")
 	}
+	return differs(Ignored, "walpost retries transient failures indefinitely", "Debezium stops after this many retries",
+		"monitor readiness and the age of the oldest event instead")
 }
 
 // otherRules are about the connector's inside: threads, queues and metrics.

@@ -32,10 +32,8 @@ const cloudConverters = "JSON is " + kafkaconnect.ClassJSON + " with schemas.ena
 
 func decideClass(r *reading, s *setting) verdict {
 	class := strings.TrimSpace(s.value)
-	for _, ours := range connectorClasses {
-		if class == ours {
-			return same("the PostgreSQL connector")
-		}
+	if slices.Contains(connectorClasses, class) {
+		return same("the PostgreSQL connector")
 	}
 	if class == "" {
 		return refused("not set, so walpost cannot determine whether this is a PostgreSQL connector", "add connector.class="+connectorClasses[0])
@@ -72,16 +70,12 @@ func databaseRules() []rule {
 		}},
 		{key: "database.dbname", show: true, own: true, decide: required("database", "add database.dbname", func(r *reading, v string) { r.spec.Database.Name = v })},
 		{key: "database.shutdown.drain.timeout.ms", decide: ignore("walpost confirms events as soon as Kafka acknowledges them")},
-		{key: "database.tcpKeepAlive", def: "true", own: true, decide: func(r *reading, s *setting) verdict {
-			v, hint := parseBool(s)
-			if hint != "" {
-				return malformed(s, hint)
-			}
+		{key: "database.tcpKeepAlive", def: "true", own: true, decide: withValue(parseBool, func(_ *reading, _ *setting, v bool) verdict {
 			if !v {
 				return differs(Ignored, "walpost always enables TCP keep-alives", "Debezium sends no keep-alive probes", "")
 			}
 			return same("TCP keep-alives")
-		}},
+		})},
 		{key: "database.initial.statements", own: true, decide: decideStatements},
 		{key: "database.query.timeout.ms", decide: ignore(pooled)},
 		{key: "database.ApplicationName", decide: ignore("walpost names its connections after itself and the slot")},

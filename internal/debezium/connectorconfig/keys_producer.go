@@ -46,7 +46,7 @@ func producerRules(server bool) []rule {
 		{key: "batch.size", decide: ignore(pace + "; kafka.max_batch_bytes limits their size")},
 		{key: "buffer.memory", decide: ignore("relay.in_flight_bytes bounds the memory")},
 		{key: "max.request.size", decide: ignore("the topic's max.message.bytes limits the record size instead")},
-		{key: "max.in.flight.requests.per.connection", own: true, decide: decideMaxInFlight},
+		{key: "max.in.flight.requests.per.connection", own: true, decide: withValue(atLeast(1), decideMaxInFlight)},
 		{key: "enable.idempotence", decide: ignore("walpost's batches always carry sequence numbers")},
 		{key: "retries", decide: ignore(retry)},
 		{key: "retry.backoff.*", decide: ignore(retry)},
@@ -91,12 +91,8 @@ func decidePartitioner(_ *reading, s *setting) verdict {
 }
 
 // decideMaxInFlight passes the producer's limit on, if walpost supports one that high.
-func decideMaxInFlight(r *reading, s *setting) verdict {
-	n, hint := parseInt(s, 1)
-	switch {
-	case hint != "":
-		return malformed(s, hint)
-	case n > config.MaxInFlight:
+func decideMaxInFlight(r *reading, s *setting, n int) verdict {
+	if n > config.MaxInFlight {
 		return ignored("walpost has at most 5 requests in flight on a connection, which keeps their order")
 	}
 	r.over("kafka.max_in_flight", strconv.Itoa(n), s)
@@ -106,7 +102,7 @@ func decideMaxInFlight(r *reading, s *setting) verdict {
 // decideInterceptors accepts interceptors that only collect metrics.
 func decideInterceptors(_ *reading, s *setting) verdict {
 	for _, class := range splitList(s.value) {
-		if !strings.HasPrefix(class, "io.confluent.monitoring.") && !strings.HasPrefix(class, "io.opentelemetry.") && !strings.HasPrefix(class, "io.opentracing.") {
+		if !hasAnyPrefix(class, "io.confluent.monitoring.", "io.opentelemetry.", "io.opentracing.") {
 			return refused("walpost cannot run this Java class, which may change records", "remove it")
 		}
 	}

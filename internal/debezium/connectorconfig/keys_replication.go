@@ -26,10 +26,10 @@ func replicationRules() []rule {
 			r.over("postgres.slot", v, s)
 			return same("replication slot, which walpost takes over unchanged")
 		}},
-		{key: "slot.drop.on.stop", def: "false", decide: decideDropOnStop},
+		{key: "slot.drop.on.stop", def: "false", decide: withValue(parseBool, decideDropOnStop)},
 		{key: "slot.failover", def: "false", decide: boolean("a new slot is created with FAILOVER on PostgreSQL 17 and later", "a new slot is created without FAILOVER", func(r *reading, v bool) { r.spec.SlotFailover = v })},
 		{key: "slot.stream.params", decide: refuseUnless([]string{""}, "walpost sets the parameters of the stream itself", "remove it")},
-		{key: "slot.max.retries", decide: retries(number(0, "", func(*reading, int) {}))},
+		{key: "slot.max.retries", decide: retries(number("", func(*reading, int) {}))},
 		{key: "slot.retry.delay.ms", decide: retries(millis("", func(*reading, time.Duration) {}))},
 		{key: "replica.identity.autoset.values", decide: func(_ *reading, s *setting) verdict {
 			if strings.TrimSpace(s.value) == "" {
@@ -57,22 +57,14 @@ func replicationRules() []rule {
 		{key: "publication.autocreate.mode", def: "all_tables", decide: decideAutocreate},
 		{key: "publish.via.partition.root", def: "false", decide: boolean("a new publication reports changes to partitions under the root table's name", "a new publication reports changes to partitions under their own names", func(r *reading, v bool) { r.spec.PublishViaRoot = v })},
 		{key: "status.update.interval.ms", def: "10000", own: true, decide: decideStatusInterval},
-		{key: "xmin.fetch.interval.ms", decide: func(r *reading, s *setting) verdict {
-			v, hint := parseMillis(s)
-			switch {
-			case hint != "":
-				return malformed(s, hint)
-			case v > 0 && r.predicateSet():
+		{key: "xmin.fetch.interval.ms", decide: withValue(parseMillis, func(r *reading, _ *setting, v time.Duration) verdict {
+			if v > 0 && r.predicateSet() {
 				return differs(Ignored, "source.xmin is null in changes of non-outbox tables", "Debezium sets it to the slot's xmin", "")
 			}
 			return ignored("outbox events do not include xmin")
-		}},
+		})},
 		{key: "lsn.flush.mode", def: "connector", decide: decideFlushMode},
-		{key: "flush.lsn.source", decide: func(r *reading, s *setting) verdict {
-			v, hint := parseBool(s)
-			if hint != "" {
-				return malformed(s, hint)
-			}
+		{key: "flush.lsn.source", decide: withValue(parseBool, func(r *reading, _ *setting, v bool) verdict {
 			if r.set("lsn.flush.mode") {
 				return ignored("overridden by lsn.flush.mode")
 			}
@@ -80,7 +72,7 @@ func replicationRules() []rule {
 				return noted(manualDoes, "")
 			}
 			return same(flushDoes)
-		}},
+		})},
 		{key: "lsn.flush.timeout.*", decide: ignore("confirming an LSN does not block")},
 		{key: "offset.mismatch.strategy", decide: ignore("walpost uses the slot's position, so there is no offset to mismatch")},
 		{key: "log.position.check.enable", decide: ignore("walpost always checks that the slot still has the WAL it needs")},
@@ -96,11 +88,7 @@ const (
 )
 
 // decideDropOnStop keeps the slot, because events that are committed without one would be lost.
-func decideDropOnStop(r *reading, s *setting) verdict {
-	drops, hint := parseBool(s)
-	if hint != "" {
-		return malformed(s, hint)
-	}
+func decideDropOnStop(r *reading, _ *setting, drops bool) verdict {
 	r.spec.SlotDropOnStop = drops
 	if !drops {
 		return same("keeps the slot on shutdown")

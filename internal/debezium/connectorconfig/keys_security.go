@@ -27,21 +27,18 @@ func securityRules() []rule {
 		{key: "sasl.login.class", decide: ofMechanism(refuse(class, "remove it; walpost takes the login from sasl.jaas.config"))},
 		{key: "sasl.*", decide: ignore(unused)},
 		{key: "security.providers", decide: refuse(class, "remove it")},
-		{key: "ssl.truststore.location", own: true, decide: decideTruststore},
+		{key: "ssl.truststore.location", own: true, decide: withTLS(decideStore("certificate authorities", "kafka.tls.ca_file"))},
 		{key: "ssl.truststore.type", own: true, decide: decideStoreType},
 		{key: "ssl.truststore.password", own: true, decide: decideStorePassword("ssl.truststore.location", "kafka.tls.ca_password")},
-		{key: "ssl.truststore.certificates", own: true, decide: func(r *reading, s *setting) verdict {
-			if tls, _ := r.secure(); !tls {
-				return ignored("security.protocol does not use TLS")
-			}
+		{key: "ssl.truststore.certificates", own: true, decide: withTLS(func(r *reading, s *setting) verdict {
 			text := pemText(s.value)
 			if text == "" {
 				return refused("the value contains no PEM certificate", "start the value with -----BEGIN CERTIFICATE-----, or set ssl.truststore.location to a file")
 			}
 			r.over("kafka.tls.ca_file", text, s)
 			return same("certificate authorities")
-		}},
-		{key: "ssl.keystore.location", own: true, decide: decideKeystore},
+		})},
+		{key: "ssl.keystore.location", own: true, decide: withTLS(decideStore("client certificate and key", "kafka.tls.cert_file", "kafka.tls.key_file"))},
 		{key: "ssl.keystore.type", own: true, decide: decideStoreType},
 		{key: "ssl.keystore.password", own: true, decide: decideStorePassword("ssl.keystore.location", "kafka.tls.key_password")},
 		{key: "ssl.keystore.certificate.chain", own: true, decide: decideKeystoreText("kafka.tls.cert_file", "CERTIFICATE", "ssl.keystore.key", "client certificate")},
@@ -174,13 +171,24 @@ func decideStorePassword(store, option string) decide {
 	}
 }
 
-func decideTruststore(r *reading, s *setting) verdict {
-	if tls, _ := r.secure(); !tls {
-		return ignored("security.protocol does not use TLS")
+// withTLS lets next decide about a key that has an effect only with TLS.
+func withTLS(next decide) decide {
+	return func(r *reading, s *setting) verdict {
+		if tls, _ := r.secure(); !tls {
+			return ignored("security.protocol does not use TLS")
+		}
+		return next(r, s)
 	}
-	file := strings.TrimSpace(s.value)
-	r.over("kafka.tls.ca_file", file, s)
-	return same("certificate authorities")
+}
+
+// decideStore passes the path of a store on to walpost's options.
+func decideStore(does string, options ...string) decide {
+	return func(r *reading, s *setting) verdict {
+		for _, option := range options {
+			r.over(option, strings.TrimSpace(s.value), s)
+		}
+		return same(does)
+	}
 }
 
 // decideHostnames follows an empty algorithm only with a truststore: the system's CAs issue certificates to anyone.
@@ -202,22 +210,9 @@ func decideHostnames(r *reading, s *setting) verdict {
 	return noted("turns on kafka.tls.skip_hostname_verify unless kafka.tls.server_name is set: the brokers' CA is verified, but not their host names", "")
 }
 
-func decideKeystore(r *reading, s *setting) verdict {
-	if tls, _ := r.secure(); !tls {
-		return ignored("security.protocol does not use TLS")
-	}
-	file := strings.TrimSpace(s.value)
-	r.over("kafka.tls.cert_file", file, s)
-	r.over("kafka.tls.key_file", file, s)
-	return same("client certificate and key")
-}
-
 // decideKeystoreText takes a client's certificate, or its key, where it stands in the configuration itself.
 func decideKeystoreText(option, kind, other, does string) decide {
-	return func(r *reading, s *setting) verdict {
-		if tls, _ := r.secure(); !tls {
-			return ignored("security.protocol does not use TLS")
-		}
+	return withTLS(func(r *reading, s *setting) verdict {
 		text := pemText(s.value)
 		if !strings.Contains(text, kind+"-----") {
 			return refused("the value contains no "+strings.ToLower(kind)+" in PEM format", "start the value with -----BEGIN "+kind+"-----, or set ssl.keystore.location to a file")
@@ -227,7 +222,7 @@ func decideKeystoreText(option, kind, other, does string) decide {
 		}
 		r.over(option, text, s)
 		return same(does)
-	}
+	})
 }
 
 func decideStoreType(r *reading, s *setting) verdict {

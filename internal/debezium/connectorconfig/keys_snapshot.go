@@ -105,12 +105,13 @@ func decideSnapshotSelect(r *reading, s *setting) verdict {
 
 func decideSnapshotMode(r *reading, s *setting) verdict {
 	mode := strings.ToLower(strings.TrimSpace(s.value))
+	if slices.Contains([]string{"initial", "no_data", "initial_only", "always", "when_needed"}, mode) {
+		r.spec.SnapshotMode = mode
+	}
 	switch mode {
 	case "initial":
-		r.spec.SnapshotMode = mode
 		return same("publishes existing rows if nothing has been published yet, then streams")
 	case "no_data":
-		r.spec.SnapshotMode = mode
 		return same("streams from the slot's position, without a snapshot")
 	case "never":
 		r.spec.SnapshotMode = "no_data"
@@ -119,14 +120,11 @@ func decideSnapshotMode(r *reading, s *setting) verdict {
 		}
 		return same("streams without a snapshot")
 	case "initial_only":
-		r.spec.SnapshotMode = mode
 		return same("publishes the table's existing rows, then stops")
 	case "always":
-		r.spec.SnapshotMode = mode
 		r.over("postgres.on_lost_slot", config.LostSlotRecover, s)
 		return same("publishes the table's existing rows at every start, then streams; recreates a lost slot and backfills its gap")
 	case "when_needed":
-		r.spec.SnapshotMode = mode
 		r.over("postgres.on_lost_slot", config.LostSlotRecover, s)
 		return same("publishes existing rows if nothing has been published yet, then streams; recreates a lost slot and backfills its gap")
 	case "exported":

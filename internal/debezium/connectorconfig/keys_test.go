@@ -569,3 +569,5 @@ func TestConnectAndInside(t *testing.T) {
 	}
 	testDecisions(t, rows)
 }
+
+const predicateClass = "org.apache.kafka.connect.transforms.predicates.TopicNameMatches"

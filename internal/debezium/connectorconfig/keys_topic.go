@@ -40,7 +40,7 @@ func topicNameRules() []rule {
 		{key: "provide.transaction.metadata", decide: decideTransactions},
 		{key: "message.prefix.include.list", decide: decidePrefixes(false)},
 		{key: "message.prefix.exclude.list", decide: decidePrefixes(true)},
-		{key: "extended.headers.enabled", def: "true", decide: decideExtendedHeaders},
+		{key: "extended.headers.enabled", def: "true", decide: withValue(parseBool, decideExtendedHeaders)},
 	}
 }
 
@@ -55,28 +55,15 @@ func decideHeartbeat(r *reading, s *setting) verdict {
 	return r.takesStructs(v, "a heartbeat", r.heartbeatTopic(), "turn heartbeats off, which walpost does not need; or use BinaryDataConverter with delegate.converter.type")
 }
 
-func decideExtendedHeaders(r *reading, s *setting) verdict {
-	on, hint := parseBool(s)
-	if hint != "" {
-		return malformed(s, hint)
-	}
+func decideExtendedHeaders(r *reading, s *setting, on bool) verdict {
 	n := r.version.contextHeaders()
 	switch {
+	case n == 0 && s.set && !r.opt.NoContextHeaders:
+		return ignored("Debezium " + r.version.String() + " has no context headers")
+	case n == 0 || !on:
+		return same("no context headers")
 	case r.opt.NoContextHeaders:
-		r.spec.Router.ContextHeaders = 0
-		if n == 0 || !on {
-			return same("no context headers")
-		}
 		return differs(Honoured, "no context headers, because debezium.context_headers disables them", "Debezium "+r.version.String()+" adds them", "")
-	case n == 0:
-		r.spec.Router.ContextHeaders = 0
-		if s.set {
-			return ignored("Debezium " + r.version.String() + " has no context headers")
-		}
-		return same("no context headers")
-	case !on:
-		r.spec.Router.ContextHeaders = 0
-		return same("no context headers")
 	default:
 		r.spec.Router.ContextHeaders = n
 		return same("the __debezium.context.* headers of Debezium " + r.version.String())

@@ -20,7 +20,7 @@ func valueRules() []rule {
 			"representation of hstore values", func(r *reading, v string) { r.spec.Modes.HStore = v })},
 		{key: "interval.handling.mode", def: "numeric", decide: oneOf([]string{"numeric", "string"},
 			"representation of interval values", func(r *reading, v string) { r.spec.Modes.Interval = v })},
-		{key: "money.fraction.digits", def: "2", decide: number(0, "fractional digits of money values", func(r *reading, v int) { r.spec.Modes.MoneyDigits = v })},
+		{key: "money.fraction.digits", def: "2", decide: number("fractional digits of money values", func(r *reading, v int) { r.spec.Modes.MoneyDigits = v })},
 		{key: "include.unknown.datatypes", def: "false", decide: boolean("columns of types unknown to Debezium are published as bytes", "columns of types unknown to Debezium are omitted", func(r *reading, v bool) { r.spec.Modes.IncludeUnknown = v })},
 		{key: "event.converting.failure.handling.mode", def: "warn", decide: oneOf([]string{"warn", "fail", "skip"},
 			"handling of values that cannot be converted", func(r *reading, v string) { r.spec.Modes.Failure = v })},
@@ -47,17 +47,13 @@ func valueRules() []rule {
 		{key: "post.processors", decide: refuseUnless([]string{""}, "walpost cannot run Java classes that alter rows", "remove it")},
 		{key: "sourceinfo.struct.maker", decide: refuseUnless([]string{"", "io.debezium.connector.postgresql.PostgresSourceInfoStructMaker"},
 			"walpost cannot run a Java class", "remove it")},
-		{key: "tombstones.on.delete", decide: func(r *reading, s *setting) verdict {
-			v, hint := parseBool(s)
-			if hint != "" {
-				return malformed(s, hint)
-			}
+		{key: "tombstones.on.delete", decide: withValue(parseBool, func(r *reading, _ *setting, v bool) verdict {
 			if r.predicateSet() {
 				r.spec.Router.NoTombstones = !v
 				return same("whether a tombstone follows a delete in a table that the router's predicate excludes")
 			}
 			return ignored("the router drops deletes and their tombstones")
-		}},
+		})},
 	}
 }
 

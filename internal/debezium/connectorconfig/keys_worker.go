@@ -1,6 +1,9 @@
 package connectorconfig
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // decisive are the keys of a worker that reach the connector.
 var decisive = []string{
@@ -23,7 +26,7 @@ func (r *reading) decideWorker(s *setting) verdict {
 	if kind, ok := strings.CutSuffix(s.key, ".converter"); ok && (kind == "key" || kind == "value" || kind == "header") {
 		return ignored("overridden by the connector's setting")
 	}
-	if isConverterOption(s.key) {
+	if hasAnyPrefix(s.key, "key.converter.", "value.converter.", "header.converter.") {
 		return ignored("overridden by the connector's converter")
 	}
 	if key, ok := strings.CutPrefix(s.key, producerWorker); ok {
@@ -89,19 +92,14 @@ func (r *reading) decideWorkerProducer(s *setting, key string) verdict {
 	return rule.decide(r, s)
 }
 
-func isConverterOption(key string) bool {
-	for _, kind := range []string{"key", "value", "header"} {
-		if strings.HasPrefix(key, kind+".converter.") {
-			return true
-		}
-	}
-	return false
+func hasAnyPrefix(text string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(text, prefix) })
 }
 
 // workerOnly knows the keys of Kafka Connect's worker that have to do with
 // itself.
 func workerOnly(key string) bool {
-	for _, prefix := range []string{
+	return hasAnyPrefix(key,
 		"offset.", "config.storage.", "status.storage.", "rest.", "listeners", "admin.", "consumer.", "internal.", "plugin.",
 		"group.", "metrics.", "metric.", "task.", "worker.", "heartbeat.interval.ms", "session.timeout.ms", "rebalance.", "scheduled.rebalance.",
 		"connect.protocol", "connector.client.config.override.policy", "access.control.", "response.http.", "topic.tracking.",
@@ -109,10 +107,5 @@ func workerOnly(key string) bool {
 		"send.buffer.bytes", "receive.buffer.bytes", "metadata.", "socket.", "ssl.", "sasl.", "security.", "auto.include.jmx.reporter",
 		"confluent.", "errors.", "header.converter.plugin.version", "key.converter.plugin.version", "value.converter.plugin.version",
 		"exactly.once.", "enable.", "discover", "poll.interval.ms",
-	} {
-		if strings.HasPrefix(key, prefix) {
-			return true
-		}
-	}
-	return false
+	)
 }

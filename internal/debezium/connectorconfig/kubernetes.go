@@ -1,6 +1,7 @@
 package connectorconfig
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -18,12 +19,12 @@ func (f *finder) resource(n *node) {
 		for _, item := range n.resources() {
 			f.resource(item)
 		}
-	case "KafkaConnector":
-		f.strimzi(n)
+	case "KafkaConnector": // of Strimzi
+		f.operated(n, n.get("spec", "config"), "tasksMax")
 	case "KafkaConnect":
 		f.connect(n.get("spec").orEmpty())
-	case "Connector": // of Confluent's operator, or of Conduktor
-		f.confluent(n)
+	case "Connector": // of Confluent for Kubernetes, which calls the map configs, or of Conduktor
+		f.operated(n, cmp.Or(n.get("spec", "configs"), n.get("spec", "config")), "taskMax")
 	case "DebeziumServer":
 		f.debeziumServer(n.get("spec").orEmpty())
 	case "ConfigMap", "Secret":
@@ -90,28 +91,11 @@ func (n *node) orEmpty() *node {
 	return n
 }
 
-// strimzi reads a KafkaConnector: its operator makes the connector of spec.
-func (f *finder) strimzi(n *node) {
-	f.operated(n, n.get("spec", "config"), map[string]string{"class": "connector.class", "tasksMax": "tasks.max"})
-}
-
-// confluent reads a Connector of Confluent for Kubernetes, which calls the map
-// configs, or of Conduktor, which calls it config.
-func (f *finder) confluent(n *node) {
-	config := n.get("spec", "configs")
-	if config == nil {
-		config = n.get("spec", "config")
-	}
-	f.operated(n, config, map[string]string{"class": "connector.class", "taskMax": "tasks.max"})
-}
-
 // operated is a connector whose operator puts members of spec into its
-// configuration.
-func (f *finder) operated(n, config *node, names map[string]string) {
-	name := n.scalar("spec", "name")
-	if name == "" {
-		name = n.scalar("metadata", "name")
-	}
+// configuration. tasks is the member that gives tasks.max.
+func (f *finder) operated(n, config *node, tasks string) {
+	names := map[string]string{"class": "connector.class", tasks: "tasks.max"}
+	name := cmp.Or(n.scalar("spec", "name"), n.scalar("metadata", "name"))
 	pairs := []pair{{key: "name", value: name, line: n.get("metadata").orEmpty().line, strimzi: n.scalar("kind") == "KafkaConnector"}}
 	for _, m := range n.get("spec").members() {
 		key := names[m.key]

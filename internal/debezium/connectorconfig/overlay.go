@@ -125,10 +125,5 @@ func (r *reading) finish() {
 // Every role that may connect to the database can send such messages. If the configuration
 // does not ask for them, and they could not be written, the stream must not bring them.
 func (r *reading) writesStructs() bool {
-	for _, c := range []ConverterSpec{r.spec.Key, r.spec.Value} {
-		if takes(c) != "" {
-			return false
-		}
-	}
-	return true
+	return takes(r.spec.Key) == "" && takes(r.spec.Value) == ""
 }

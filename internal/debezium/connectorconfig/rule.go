@@ -126,16 +126,12 @@ func text(does string, put func(r *reading, v string)) decide {
 // boolean takes true and false, as Debezium does: yes and 1 are errors. Each has
 // its own meaning.
 func boolean(yes, no string, put func(r *reading, v bool)) decide {
-	return func(r *reading, s *setting) verdict {
-		v, hint := parseBool(s)
-		if hint != "" {
-			return malformed(s, hint)
-		}
+	return withValue(parseBool, func(r *reading, _ *setting, v bool) verdict {
 		if put(r, v); v {
 			return same(yes)
 		}
 		return same(no)
-	}
+	})
 }
 
 // oneOf takes one of the values, in any case.
@@ -156,19 +152,30 @@ func millis(does string, put func(r *reading, v time.Duration)) decide {
 	return parsed(parseMillis, does, put)
 }
 
-// number takes a whole number, at least least.
-func number(least int, does string, put func(r *reading, v int)) decide {
-	return parsed(func(s *setting) (int, string) { return parseInt(s, least) }, does, put)
+// number takes a whole number that is not negative.
+func number(does string, put func(r *reading, v int)) decide {
+	return parsed(atLeast(0), does, put)
+}
+
+func atLeast(least int) func(s *setting) (int, string) {
+	return func(s *setting) (int, string) { return parseInt(s, least) }
 }
 
 func parsed[T any](parse func(s *setting) (v T, hint string), does string, put func(r *reading, v T)) decide {
+	return withValue(parse, func(r *reading, _ *setting, v T) verdict {
+		put(r, v)
+		return same(does)
+	})
+}
+
+// withValue refuses a malformed value, and lets next decide about any other.
+func withValue[T any](parse func(s *setting) (v T, hint string), next func(r *reading, s *setting, v T) verdict) decide {
 	return func(r *reading, s *setting) verdict {
 		v, hint := parse(s)
 		if hint != "" {
 			return malformed(s, hint)
 		}
-		put(r, v)
-		return same(does)
+		return next(r, s, v)
 	}
 }
 

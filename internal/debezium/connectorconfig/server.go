@@ -23,10 +23,8 @@ func isServerKey(key string) bool {
 // canonical is the key as a connector has it. What Debezium Server has for
 // itself keeps its name.
 func canonical(written string) string {
-	for _, prefix := range []string{"debezium.transforms", "debezium.predicates"} {
-		if strings.HasPrefix(written, prefix) {
-			return strings.TrimPrefix(written, serverPrefix)
-		}
+	if hasAnyPrefix(written, "debezium.transforms", "debezium.predicates") {
+		return strings.TrimPrefix(written, serverPrefix)
 	}
 	if key, ok := strings.CutPrefix(written, serverProducer); ok {
 		return producerOverride + key

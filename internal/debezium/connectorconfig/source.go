@@ -123,12 +123,7 @@ func isServer(pairs []pair) bool {
 		if strings.HasPrefix(key, "%") {
 			_, key, _ = strings.Cut(key, ".")
 		}
-		for _, prefix := range []string{"debezium.source.", "debezium.sink.", "debezium.transforms", "debezium.format.", quarkusSource} {
-			if strings.HasPrefix(key, prefix) {
-				return true
-			}
-		}
-		return false
+		return hasAnyPrefix(key, serverSource, "debezium.sink.", "debezium.transforms", serverFormat, quarkusSource)
 	})
 }
 

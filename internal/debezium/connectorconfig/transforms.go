@@ -12,10 +12,7 @@ import (
 	"github.com/walpost/walpost/internal/debezium/transform"
 )
 
-const (
-	routerClass    = "io.debezium.transforms.outbox.EventRouter"
-	predicateClass = "org.apache.kafka.connect.transforms.predicates.TopicNameMatches"
-)
+const routerClass = "io.debezium.transforms.outbox.EventRouter"
 
 // isRouter knows the outbox router by its class, which Connect lets be abbreviated.
 func isRouter(class string) bool { return class == routerClass || class == "EventRouter" }

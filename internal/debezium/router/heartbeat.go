@@ -13,15 +13,14 @@ import (
 
 // heartbeat makes the records of Debezium's HeartbeatImpl.
 type heartbeat struct {
-	topic              string
-	server             bool
-	keyOf, valueOf     kafkaconnect.Converter
-	key, value         *kafkaconnect.Schema
-	name               []kafkaconnect.Value
-	stamp              []kafkaconnect.Value
-	keyBytes, valBytes []byte
-	router             *Router
-	dropped            bool // by one of them
+	topic      string
+	server     bool
+	key, value *kafkaconnect.Schema
+	name       []kafkaconnect.Value
+	stamp      []kafkaconnect.Value
+	buf        []byte
+	router     *Router
+	dropped    bool // by one of them
 }
 
 // errNoHeartbeat is the answer of a Router without a topic for heartbeats.
@@ -30,12 +29,12 @@ var errNoHeartbeat = errors.New("router: no heartbeat topic is set")
 func (r *Router) newHeartbeat() (*heartbeat, error) {
 	o := &r.opt
 	h := &heartbeat{
-		topic: o.HeartbeatTopic, server: o.Server, keyOf: o.Key, valueOf: o.Value,
-		key:      structure("io.debezium.connector.common.ServerNameKey", false, field1("serverName", kafkaconnect.String, false)),
-		value:    structure("io.debezium.connector.common.Heartbeat", false, field1("ts_ms", kafkaconnect.Int64, false)),
-		name:     []kafkaconnect.Value{{Valid: true, Bytes: []byte(o.TopicPrefix)}},
-		stamp:    []kafkaconnect.Value{{Valid: true}},
-		keyBytes: []byte{}, valBytes: []byte{}, router: r,
+		topic: o.HeartbeatTopic, server: o.Server,
+		key:   structure("io.debezium.connector.common.ServerNameKey", false, field1("serverName", kafkaconnect.String, false)),
+		value: structure("io.debezium.connector.common.Heartbeat", false, field1("ts_ms", kafkaconnect.Int64, false)),
+		name:  []kafkaconnect.Value{{Valid: true, Bytes: []byte(o.TopicPrefix)}},
+		stamp: []kafkaconnect.Value{{Valid: true}},
+		buf:   []byte{}, router: r,
 	}
 	if o.Early {
 		h.key.Version, h.value.Version = nil, nil
@@ -74,24 +73,12 @@ func (r *Router) Heartbeat(now time.Time, rec *sink.Record) error {
 }
 
 func (h *heartbeat) record(now time.Time, rec *sink.Record) error {
-	*rec = sink.Record{Topic: h.topic, Headers: rec.Headers[:0], Time: now, Tag: rec.Tag}
+	*rec = sink.Record{Topic: h.topic, Headers: rec.Headers[:0], Tag: rec.Tag}
 	if h.server {
 		rec.Partition = sink.ByKey
 	}
-	var err error
-	if h.router.chained() {
-		made := false
-		h.valBytes, made, err = h.router.pass(h.unconverted(now), rec, h.valBytes)
-		h.dropped = err == nil && !made
-		return err
-	}
-	h.stamp[0].Int = now.UnixMilli()
-	h.router.address(h.topic)
-	if rec.Key, h.keyBytes, err = whole(h.keyOf, h.keyBytes, h.key, kafkaconnect.Value{Valid: true, List: h.name}); err != nil {
-		return err
-	}
-	rec.Value, h.valBytes, err = whole(h.valueOf, h.valBytes, h.value, kafkaconnect.Value{Valid: true, List: h.stamp})
-	h.router.number(rec)
+	buf, made, err := h.router.pass(h.unconverted(now), rec, h.buf)
+	h.buf, h.dropped = buf, err == nil && !made
 	return err
 }
 

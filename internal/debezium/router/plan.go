@@ -195,9 +195,9 @@ func (p *Plan) compilePlacements(f *fields) error {
 		}
 		p.version = at
 	}
-	var there []placement
+	var there []Placement
 	for _, place := range p.router.placements {
-		at, ok, err := f.get(place.column)
+		at, ok, err := f.get(place.Column)
 		if err != nil {
 			return err
 		}
@@ -205,22 +205,22 @@ func (p *Plan) compilePlacements(f *fields) error {
 			if o.MissingIgnored {
 				continue
 			}
-			return f.missing(place.column, "table.fields.additional.placement")
+			return f.missing(place.Column, "table.fields.additional.placement")
 		}
 		there = append(there, place)
-		switch place.place {
-		case inHeader:
-			p.headers = append(p.headers, target{place.alias, at})
-		case inEnvelope:
-			p.envelope = append(p.envelope, target{place.alias, at})
-		case asPartition:
+		switch place.Place {
+		case InHeader:
+			p.headers = append(p.headers, target{place.Alias, at})
+		case InEnvelope:
+			p.envelope = append(p.envelope, target{place.Alias, at})
+		case AsPartition:
 			if f.list[at].column.Schema.Type != kafkaconnect.Int32 {
-				return p.unfit(place.column, "its type cannot be used for a partition", "the partition placement requires a column of type integer; smallint and bigint fail in Debezium too")
+				return p.unfit(place.Column, "its type cannot be used for a partition", "the partition placement requires a column of type integer; smallint and bigint fail in Debezium too")
 			}
 			p.partition = at // the last one wins
 		}
 	}
-	if name, twice := repeated(there); twice {
+	if name, twice := RepeatedField(there); twice {
 		return p.unfit("", "the envelope would have two fields named "+name, "give one of them another alias in table.fields.additional.placement")
 	}
 	return nil

@@ -22,7 +22,7 @@ import (
 type Router struct {
 	opt          Options
 	log          *zap.Logger
-	placements   []placement
+	placements   []Placement
 	enveloped    bool   // the value is a struct
 	onUpdate     string // table.op.invalid.behavior in lower case; empty means warn
 	topics       topics
@@ -155,15 +155,15 @@ func (o *Options) defaults() {
 }
 
 func (r *Router) place() error {
-	var err error
-	if r.placements, err = parsePlacements(r.opt.Placement); err != nil {
-		return err
+	var fault string
+	if r.placements, fault = ParsePlacements(r.opt.Placement); fault != "" {
+		return optionError("table.fields.additional.placement", r.opt.Placement, fault, PlacementHint)
 	}
 	for _, p := range r.placements {
-		r.enveloped = r.enveloped || p.place == inEnvelope
+		r.enveloped = r.enveloped || p.Place == InEnvelope
 	}
 	// A column that is missing and ignored takes its field along.
-	if name, twice := repeated(r.placements); twice && !r.opt.MissingIgnored {
+	if name, twice := RepeatedField(r.placements); twice && !r.opt.MissingIgnored {
 		return optionError("table.fields.additional.placement", r.opt.Placement, "the envelope would have two fields named "+name,
 			"give one of them another alias, as in column:envelope:alias")
 	}
