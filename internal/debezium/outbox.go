@@ -164,7 +164,7 @@ func (c *connector) StreamTranslator(lend pg.Lender) (route.Translator, *route.H
 		return t, nil, nil
 	}
 	heartbeat := &route.Heartbeat{Every: c.opt.Spec.HeartbeatInterval}
-	if t.Heartbeats() {
+	if t.router.Heartbeats() {
 		heartbeat.Record = t.Heartbeat
 	}
 	return t, heartbeat, nil

@@ -282,9 +282,6 @@ func (t *Translator) checked(rec *sink.Record, made bool, err error, of string) 
 // Observe implements route.Observer.
 func (t *Translator) Observe(c *decoder.Change) { t.router.Observe(c) }
 
-// Heartbeats says whether the connector's heartbeats become records.
-func (t *Translator) Heartbeats() bool { return t.router.Heartbeats() }
-
 // Heartbeat makes the connector's heartbeat; false where its topic is not allowed.
 func (t *Translator) Heartbeat(now time.Time, rec *sink.Record) (bool, error) {
 	if err := t.router.Heartbeat(now, rec); err != nil {
@@ -426,34 +423,15 @@ func topics(o *router.Options) func(string) bool {
 	if renamed || !slices.Contains([]string{"", router.DefaultTopicRegex, "(.*)"}, o.TopicRegex) {
 		return func(string) bool { return true }
 	}
-	replacement := o.TopicReplace
-	if replacement == "" {
-		replacement = router.DefaultTopicReplace
-	}
 	// A value with a line break is not matched, but no topic has one.
-	var pattern strings.Builder
-	pattern.WriteString("^")
-	for rest := replacement; rest != ""; {
-		i := strings.IndexAny(rest, `$\`)
-		if i < 0 {
-			pattern.WriteString(regexp.QuoteMeta(rest))
-			break
+	pattern := replacementPart.ReplaceAllStringFunc(cmp.Or(o.TopicReplace, router.DefaultTopicReplace), func(part string) string {
+		if part[0] == '$' || part == `\` {
+			return ".*"
 		}
-		pattern.WriteString(regexp.QuoteMeta(rest[:i]))
-		c := rest[i]
-		rest = rest[i+1:]
-		switch {
-		case c == '\\' && rest != "":
-			pattern.WriteString(regexp.QuoteMeta(rest[:1]))
-			rest = rest[1:]
-		case strings.HasPrefix(rest, "{"):
-			_, rest, _ = strings.Cut(rest, "}")
-			pattern.WriteString(".*")
-		default:
-			rest = strings.TrimLeft(rest, "0123456789")
-			pattern.WriteString(".*")
-		}
-	}
-	pattern.WriteString("$")
-	return regexp.MustCompile(pattern.String()).MatchString
+		return regexp.QuoteMeta(strings.TrimPrefix(part, `\`))
+	})
+	return regexp.MustCompile("^" + pattern + "$").MatchString
 }
+
+// replacementPart matches an escaped character, a reference to a group, or plain text in a Java replacement.
+var replacementPart = regexp.MustCompile(`(?s)\\.?|\$\{[^}]*\}?|\$\d*|[^$\\]+`)
