@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -24,10 +25,7 @@ type artifact struct {
 }
 
 func (a *apicurio) id(at subject, kind, text string) (int64, error) {
-	if at.group == "" {
-		at.group = "default"
-	}
-	group := "groups/" + url.PathEscape(at.group) + "/artifacts"
+	group := artifactsOf(at)
 	var found artifact
 	var err error
 	if a.register {
@@ -44,10 +42,7 @@ func (a *apicurio) id(at subject, kind, text string) (int64, error) {
 }
 
 func (a *apicurio) latest(at subject) (id int64, text string, err error) {
-	if at.group == "" {
-		at.group = "default"
-	}
-	path := "groups/" + url.PathEscape(at.group) + "/artifacts/" + url.PathEscape(at.name)
+	path := artifactsOf(at) + "/" + url.PathEscape(at.name)
 	var found artifact
 	if _, err = a.ask(http.MethodGet, path+"/meta", "", &found); err != nil {
 		return 0, "", err
@@ -70,4 +65,9 @@ func (a *apicurio) number(of *artifact) int64 {
 		return of.ContentID
 	}
 	return of.GlobalID
+}
+
+// artifactsOf returns the path of the artifacts in a subject's group.
+func artifactsOf(at subject) string {
+	return "groups/" + url.PathEscape(cmp.Or(at.group, "default")) + "/artifacts"
 }

@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -337,19 +336,12 @@ func (c *converter) schemaText(s *kafkaconnect.Schema) (string, error) {
 	// Wrapped in a struct, it stands there as it is.
 	wrap := &kafkaconnect.Schema{Type: kafkaconnect.Struct, Optional: true, Fields: []kafkaconnect.Field{{Name: "x", Schema: s}}}
 	out, _, err := c.withSchema.Convert(nil, wrap, kafkaconnect.Value{})
-	text := between(out)
-	const head, tail = `{"type":"struct","fields":[`, `,"field":"x"}],"optional":true}`
+	text := string(out)
+	const head, tail = `{"schema":{"type":"struct","fields":[`, `,"field":"x"}],"optional":true},"payload":null}`
 	if len(text) < len(head)+len(tail) {
 		return "", errors.New("no schema")
 	}
 	return text[len(head):len(text)-len(tail)] + "}", err
-}
-
-// between cuts {"schema":…,"payload":null}.
-func between(out []byte) string {
-	out, _ = bytes.CutPrefix(out, []byte(`{"schema":`))
-	out, _ = bytes.CutSuffix(out, []byte(`,"payload":null}`))
-	return string(out)
 }
 
 // number finds out how values of the schema are written on the topic.

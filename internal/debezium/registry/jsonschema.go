@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/bits"
 	"strconv"
 	"strings"
 
@@ -133,14 +134,7 @@ func (j *jsonSchemas) properties(s *kafkaconnect.Schema, name string, index int)
 		parameters := append([]kafkaconnect.Parameter(nil), s.Parameters...)
 		byHash(parameters, kafkaconnect.NewHashBuckets)
 		byHash(parameters, kafkaconnect.HashBuckets(len(parameters), power(len(parameters))))
-		text := []byte{'{'}
-		for i, p := range parameters {
-			if i > 0 {
-				text = append(text, ',')
-			}
-			text = kafkaconnect.QuoteChars(append(kafkaconnect.QuoteChars(text, p.Name), ':'), p.Value)
-		}
-		add("connect.parameters", string(append(text, '}')))
+		add("connect.parameters", string(appendParameters(nil, parameters)))
 	}
 	if index != noIndex {
 		add("connect.index", strconv.Itoa(index))
@@ -164,13 +158,7 @@ func (j *jsonSchemas) copied(n int) int {
 }
 
 // power is the next power of two.
-func power(n int) int {
-	size := 1
-	for size < n {
-		size *= 2
-	}
-	return size
-}
+func power(n int) int { return 1 << bits.Len(uint(max(n, 1)-1)) }
 
 // members prints the fields of a struct.
 func (j *jsonSchemas) members(dst []byte, s *kafkaconnect.Schema) ([]byte, error) {

@@ -239,6 +239,26 @@ func (b *builder) members(n *node, fields []kafkaconnect.Field) error {
 	return nil
 }
 
+// avroLogicalTypes are Avro's names for Connect's logical types.
+var avroLogicalTypes = map[string]string{
+	kafkaconnect.NameDecimal:   "decimal",
+	kafkaconnect.NameDate:      "date",
+	kafkaconnect.NameTime:      "time-millis",
+	kafkaconnect.NameTimestamp: "timestamp-millis",
+}
+
+// appendParameters appends a schema's parameters as a JSON object.
+func appendParameters(dst []byte, list []kafkaconnect.Parameter) []byte {
+	dst = append(dst, '{')
+	for i, p := range list {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		dst = kafkaconnect.QuoteChars(append(kafkaconnect.QuoteChars(dst, p.Name), ':'), p.Value)
+	}
+	return append(dst, '}')
+}
+
 // properties adds what Avro itself has no place for.
 func (b *builder) properties(n *node, s *kafkaconnect.Schema) error {
 	p := n.props
@@ -249,16 +269,8 @@ func (b *builder) properties(n *node, s *kafkaconnect.Schema) error {
 		if s.Version != nil {
 			p = fmt.Appendf(p, `,"connect.version":%d`, *s.Version)
 		}
-		for i, parameter := range s.Parameters {
-			if i == 0 {
-				p = append(p, `,"connect.parameters":{`...)
-			} else {
-				p = append(p, ',')
-			}
-			p = kafkaconnect.QuoteChars(append(kafkaconnect.QuoteChars(p, parameter.Name), ':'), parameter.Value)
-		}
 		if len(s.Parameters) > 0 {
-			p = append(p, '}')
+			p = appendParameters(append(p, `,"connect.parameters":`...), s.Parameters)
 		}
 		if hasDefault(s) {
 			var err error
@@ -276,18 +288,7 @@ func (b *builder) properties(n *node, s *kafkaconnect.Schema) error {
 			p = append(p, `,"connect.type":"int16"`...)
 		}
 	}
-	logical := ""
-	switch s.Name {
-	case kafkaconnect.NameDecimal:
-		logical = "decimal"
-	case kafkaconnect.NameDate:
-		logical = "date"
-	case kafkaconnect.NameTime:
-		logical = "time-millis"
-	case kafkaconnect.NameTimestamp:
-		logical = "timestamp-millis"
-	}
-	if logical != "" {
+	if logical := avroLogicalTypes[s.Name]; logical != "" {
 		p = fmt.Appendf(p, `,"logicalType":%q`, logical)
 	}
 	n.props = p
