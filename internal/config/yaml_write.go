@@ -43,14 +43,15 @@ type YAMLField struct{ Key, Value string }
 
 // YAML returns the keys under columns.
 func (c Columns) YAML() []YAMLField {
-	key := yamlNames(c.AggregateID)
-	if c.OptionalKey {
-		key = "{column: " + key + ", optional: true}"
+	var list []YAMLField
+	for _, f := range c.fields() {
+		value := yamlNames(*f.at)
+		if f.at == &c.AggregateID && c.OptionalKey {
+			value = "{column: " + value + ", optional: true}"
+		}
+		list = append(list, YAMLField{f.name, value})
 	}
-	return []YAMLField{
-		{"id", yamlNames(c.ID)}, {"aggregate_type", yamlNames(c.AggregateType)}, {"aggregate_id", key}, {"type", yamlNames(c.Type)},
-		{"payload", yamlNames(c.Payload)}, {"timestamp", yamlNames(c.Timestamp)}, {"partition", yamlNames(c.Partition)}, {"headers", yamlNames(c.Headers)},
-	}
+	return list
 }
 
 // HeadersYAML returns the items of headers.

@@ -5,10 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/record/event"
-	"github.com/walpost/walpost/slot/catalog"
 )
 
 // Proposal is a mapping of one table.
@@ -145,16 +143,12 @@ func (g *guesser) guessPayload(kinds kind) {
 func (g *guesser) complete() error {
 	switch t := g.Table; {
 	case t.Columns.Payload == "":
-		return &problem.Error{
-			Kind: catalog.ErrTable, Text: fmt.Sprintf("table %s: not recognised as an outbox, and no column looks like a payload", t),
-			Fix: problem.Plain("name the outbox table with --table, or map id and payload in the columns of this table in the configuration"),
-		}
+		return warning(fmt.Sprintf("table %s: not recognised as an outbox, and no column looks like a payload", t),
+			"name the outbox table with --table, or map id and payload in the columns of this table in the configuration")
 	case t.Columns.ID == "":
-		return &problem.Error{
-			Kind: catalog.ErrTable, Text: fmt.Sprintf("table %s: not recognised as an outbox, and no column looks like an event id", t),
-			Fix: problem.Plain(fmt.Sprintf("map id in the configuration to a column that differs for every event, or add one: "+
-				"alter table %s add column event_id uuid not null unique default gen_random_uuid()", t)),
-		}
+		return warning(fmt.Sprintf("table %s: not recognised as an outbox, and no column looks like an event id", t),
+			fmt.Sprintf("map id in the configuration to a column that differs for every event, or add one: "+
+				"alter table %s add column event_id uuid not null unique default gen_random_uuid()", t))
 	}
 	return nil
 }

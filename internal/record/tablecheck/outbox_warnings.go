@@ -16,9 +16,6 @@ import (
 // Warnings lists what works but is probably not intended in walpost's own mapping of the outbox tables. These
 // are no errors: not every consumer reads ids and headers.
 func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []catalog.Table) (list []*problem.Error) {
-	warn := func(text, hint string) {
-		list = append(list, &problem.Error{Kind: catalog.ErrTable, Text: text, Fix: problem.Plain(hint)})
-	}
 	warned := make(map[string]bool)
 	hasOldRelay := false
 	defs := readableTables(ctx, conn, tables)
@@ -36,8 +33,8 @@ func Warnings(ctx context.Context, conn *pgx.Conn, cfg *config.Config, tables []
 	}
 	if hasOldRelay {
 		if order := mapping.GuessOrder(ctx, conn, cfg, tables); order != "" {
-			warn("the outbox has no sequence column, so a snapshot can send the rows that the old relay has retried or claimed after newer ones",
-				"set postgres.snapshot_order: "+config.YAMLText(order)+"; "+mapping.OrderCaveat)
+			list = append(list, tableProblem("the outbox has no sequence column, so a snapshot can send the rows that the old relay has retried or claimed after newer ones",
+				"set postgres.snapshot_order: "+config.YAMLText(order)+"; "+mapping.OrderCaveat))
 		}
 	}
 	counts, _ := CountUpdates(ctx, conn, cfg, tables)

@@ -58,15 +58,11 @@ func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (lis
 		switch ids, exists := byName[table]; {
 		case !exists:
 		case !ids.Indexed:
-			list = append(list, &problem.Error{
-				Kind: catalog.ErrTable, Text: fmt.Sprintf("the event id of table %s has no unique index: %s", table, copiesAreSent),
-				Fix: problem.Plain("if each event has its own id, create a unique index on that column and any partition key"),
-			})
+			list = append(list, tableProblem(fmt.Sprintf("the event id of table %s has no unique index: %s", table, copiesAreSent),
+				"if each event has its own id, create a unique index on that column and any partition key"))
 		case ids.Kind() == sink.ReusedIDs:
-			list = append(list, &problem.Error{
-				Kind: catalog.ErrTable, Text: fmt.Sprintf("the event id of table %s is also the key, and can recur once its row is deleted: %s", table, copiesAreSent),
-				Fix: problem.Plain("if each event has its own random UUID, give that column the default gen_random_uuid(), and the table a timestamptz column that defaults to now()"),
-			})
+			list = append(list, tableProblem(fmt.Sprintf("the event id of table %s is also the key, and can recur once its row is deleted: %s", table, copiesAreSent),
+				"if each event has its own random UUID, give that column the default gen_random_uuid(), and the table a timestamptz column that defaults to now()"))
 		}
 	}
 	return list
@@ -74,11 +70,8 @@ func IDWarnings(ctx context.Context, conn *pgx.Conn, outbox *tables.Outbox) (lis
 
 // idIsKey is the error for a table whose events have the id of their aggregate.
 func idIsKey(def *catalog.Definition, id string) *problem.Error {
-	return &problem.Error{
-		Kind: catalog.ErrTable,
-		Text: fmt.Sprintf("table %s: column %s is both the event's id and the aggregate's id, and no index proves it unique: %s", def.Table, id, idsAreRepeats),
-		Fix:  problem.Plain("map id to a column that is different for each event; if this column is unique, give it a unique index"),
-	}
+	return tableProblem(fmt.Sprintf("table %s: column %s is both the event's id and the aggregate's id, and no index proves it unique: %s", def.Table, id, idsAreRepeats),
+		"map id to a column that is different for each event; if this column is unique, give it a unique index")
 }
 
 // CheckIDs refuses one column as the id of both the event and its aggregate, unless it has a unique index.
@@ -162,11 +155,8 @@ func KeyWarnings(ctx context.Context, conn *pgx.Conn, tables []catalog.Table, ke
 // topicWarnings returns what the topic template needs and a table does not provide.
 func topicWarnings(cfg *config.Config, def *catalog.Definition, plan *event.Plan) (list []*problem.Error) {
 	warn := func(what, cure string) {
-		list = append(list, &problem.Error{
-			Kind: catalog.ErrTable,
-			Text: fmt.Sprintf("table %s provides no %s, which the topic template needs: none of its events can be published", def.Table, what),
-			Fix:  problem.Plain("correct the topic template, or " + cure + " of the table in the configuration"),
-		})
+		list = append(list, tableProblem(fmt.Sprintf("table %s provides no %s, which the topic template needs: none of its events can be published", def.Table, what),
+			"correct the topic template, or "+cure+" of the table in the configuration"))
 	}
 	parts, _ := template.ParseTopic(cfg.Topic) // package route reports its faults
 	for _, p := range parts {
