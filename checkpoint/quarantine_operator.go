@@ -248,7 +248,7 @@ func nameLockHolder(ctx context.Context, db Beginner, slot string, timeout error
 	if who == "" {
 		return timeout
 	}
-	return &pg.Error{Text: "another session is modifying quarantined events: " + who, Fix: problem.Plain(hint), SQLState: pg.SQLState(timeout), Err: timeout}
+	return &pg.Error{Text: "another session is modifying quarantined events: " + who, Fix: problem.Plain(hint), Err: timeout}
 }
 
 // Outcome counts what has become of retried events.

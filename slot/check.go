@@ -17,7 +17,7 @@ func CheckName(name string) error {
 	if slotName.MatchString(name) {
 		return nil
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrUnfit,
 		Text: strconv.Quote(name) + " is not a valid slot name",
 		Fix:  problem.Plain("use at most 63 lowercase letters, digits and underscores"),
@@ -31,7 +31,7 @@ func CheckSlot(info *Info, database string) error {
 		return notFound(info.Name, nil)
 	}
 	unfit := func(text string, hint *problem.Remedy) error {
-		return &catalog.Error{Kind: catalog.ErrUnfit, Text: "slot " + strconv.Quote(info.Name) + " " + text, Fix: hint}
+		return &problem.Error{Kind: catalog.ErrUnfit, Text: "slot " + strconv.Quote(info.Name) + " " + text, Fix: hint}
 	}
 	const another = "choose another name with --slot; to remove an unused slot, see docs/operator-commands.md#drain-and-drop"
 	switch {
@@ -55,7 +55,7 @@ func CheckSlot(info *Info, database string) error {
 	case info.WALStatus == "lost" || info.InvalidationCause != "":
 		return lostSlot(info)
 	case info.BeyondWAL:
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: ErrLost,
 			Text: fmt.Sprintf("slot %q is lost: it is at %s, and the WAL of this server ends at %s. The server was restored or promoted with a slot that is newer than its data, "+
 				"and events committed up to the slot's position will not come from it", info.Name, info.position(), info.CurrentLSN),
@@ -66,7 +66,7 @@ func CheckSlot(info *Info, database string) error {
 }
 
 // lostSlot names cause, range and hint of an invalidated slot.
-func lostSlot(info *Info) *catalog.Error {
+func lostSlot(info *Info) *problem.Error {
 	cause, hint := info.InvalidationCause, recoverHint
 	switch cause {
 	case "", "wal_removed":
@@ -85,7 +85,7 @@ func lostSlot(info *Info) *catalog.Error {
 	if info.ConfirmedFlushLSN != nil {
 		from = info.ConfirmedFlushLSN.String()
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: ErrLost,
 		Text: fmt.Sprintf("slot %q is lost, because %s: events committed after %s (the WAL is at %s now) will not come from it",
 			info.Name, cause, from, info.CurrentLSN),

@@ -19,7 +19,7 @@ import (
 	"github.com/walpost/walpost/slot/catalog"
 )
 
-// typedError turns a server's refusal into an *Error that names what to do. Errors
+// typedError turns a server's refusal into a definite answer that names what to do. Errors
 // of the connection come back as they are: they pass.
 func (s *Stream) typedError(ctx context.Context, err error) error {
 	var pe *pgconn.PgError
@@ -29,33 +29,33 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 	slot := s.opt.Slot
 	switch {
 	case strings.HasPrefix(pe.File, "pool_"): // a source file of Pgpool-II, which opens the stream but drops the client's confirmations
-		return &pg.Error{Text: "the connection pooler Pgpool-II has ended the replication stream: " + pe.Message, Fix: pg.UseDirectEndpoint, SQLState: pe.Code, Err: pe}
+		return &pg.Error{Text: "the connection pooler Pgpool-II has ended the replication stream: " + pe.Message, Fix: pg.UseDirectEndpoint, Err: pe}
 	case pe.Code == pgerrcode.ObjectInUse:
 		return s.inUse(ctx, pe)
 	case pe.Code == pgerrcode.UndefinedObject && pe.Routine == "ReplicationSlotAcquire":
 		return notFound(slot, pe)
 	case pe.Code == pgerrcode.UndefinedFile:
 		// The slot came from a copy of the data directory that is older than the WAL.
-		return &catalog.Error{
-			Kind: ErrLost, SQLState: pe.Code, Err: pe,
+		return catalog.AppendCause(&problem.Error{
+			Kind: ErrLost, Err: pe,
 			Text: fmt.Sprintf("slot %s needs WAL that has been removed: %s", strconv.Quote(slot), pe.Message),
 			Fix:  problem.Describe("%q recreates the slot and backfills the missing events from the table; preview it with --plan", walpost.Recover),
-		}
+		})
 	case pe.Code == pgerrcode.UndefinedObject:
-		return publicationGoneAt(s.opt.Publication, pe.Code, pe, pe.Where)
+		return publicationGone(s.opt.Publication, pe.Code, pe, pe.Where)
 	case tooLong(pe):
 		what, end := unsent(pe)
-		e := &catalog.Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, MessageEnd: end, Text: "PostgreSQL cannot send " + what + ": its text form exceeds 1 GB"}
+		e := &problem.Error{Kind: ErrUnsendable, Err: &catalog.Cause{MessageEnd: end, Err: pe}, Text: "PostgreSQL cannot send " + what + ": its text form exceeds 1 GB"}
 		if pe.Code == "XX000" {
 			if info, lookErr := s.look(ctx); lookErr == nil && info.runsOut() {
 				e.Text = info.runsOutText()
 				e.Fix = problem.Plain(info.runsOutHint())
 			}
 		}
-		return e
+		return catalog.AppendCause(e)
 	case failsOnRow(pe):
 		what, end := unsent(pe)
-		return &catalog.Error{Kind: ErrUnsendable, SQLState: pe.Code, Err: pe, MessageEnd: end, Text: "PostgreSQL cannot send " + what + ": " + pe.Message}
+		return catalog.AppendCause(&problem.Error{Kind: ErrUnsendable, Err: &catalog.Cause{MessageEnd: end, Err: pe}, Text: "PostgreSQL cannot send " + what + ": " + pe.Message})
 	case unreadable(pe):
 		e := pg.Describe(err)
 		anew := problem.Do("stop the relay, run %q and %q, and start it again", walpost.SlotDropLeaveGap, walpost.Recover)
@@ -77,8 +77,8 @@ func (s *Stream) typedError(ctx context.Context, err error) error {
 		if lookErr != nil {
 			break
 		}
-		if e, ok := errors.AsType[*catalog.Error](CheckSlot(info, s.opt.Config.Database)); ok {
-			e.SQLState = pe.Code
+		if e, ok := catalog.Definite(CheckSlot(info, s.opt.Config.Database)); ok {
+			e.Err = &catalog.Cause{SQLState: pe.Code}
 			return e
 		}
 	}
@@ -133,7 +133,7 @@ func refusedInUse(info *Info, pe *pgconn.PgError) error {
 	if info != nil && info.Active {
 		return heldBy(info)
 	}
-	return &catalog.Error{Kind: catalog.ErrInUse, SQLState: pe.Code, Text: pe.Message, Fix: problem.Plain(inUseHint), Err: pe}
+	return catalog.AppendCause(&problem.Error{Kind: catalog.ErrInUse, Text: pe.Message, Fix: problem.Plain(inUseHint), Err: pe})
 }
 
 const inUseHint = "another instance is active; this instance takes over when it stops"
@@ -143,7 +143,7 @@ const inUseHint = "another instance is active; this instance takes over when it 
 const Printer = "walpost/to-stdout/"
 
 // OnlyPrinted says that such a relay has the slot; nil: none has.
-func OnlyPrinted(info *Info) *catalog.Error {
+func OnlyPrinted(info *Info) *problem.Error {
 	if !info.Active || info.ActivePID == nil || !strings.HasPrefix(info.HolderApplication, Printer) {
 		return nil
 	}
@@ -151,20 +151,20 @@ func OnlyPrinted(info *Info) *catalog.Error {
 	if at == "" {
 		at = "the PostgreSQL host"
 	}
-	return &catalog.Error{
-		Kind: ErrOnlyPrinted, SQLState: pgerrcode.ObjectInUse,
+	return &problem.Error{
+		Kind: ErrOnlyPrinted, Err: &catalog.Cause{SQLState: pgerrcode.ObjectInUse},
 		Text: fmt.Sprintf("nothing is published to Kafka: a relay with --sink stdout is using slot %q and only prints the events (client on %s, PID %d in PostgreSQL)", info.Name, at, *info.ActivePID),
 		Fix:  problem.Plain("stop that relay. Printed events are not confirmed, so the publishing relay then takes the slot and receives all of them"),
 	}
 }
 
 // Stranger says that a program has the slot that is no walpost; nil: none has, or it gives no name.
-func Stranger(info *Info) *catalog.Error {
+func Stranger(info *Info) *problem.Error {
 	if !info.Active || info.HolderApplication == "" || strings.HasPrefix(info.HolderApplication, "walpost/") {
 		return nil
 	}
-	return &catalog.Error{
-		Kind: ErrStranger, SQLState: pgerrcode.ObjectInUse,
+	return &problem.Error{
+		Kind: ErrStranger, Err: &catalog.Cause{SQLState: pgerrcode.ObjectInUse},
 		Text: "walpost publishes nothing: another program is using slot " + strconv.Quote(info.Name) + ". It is active" + holder(info),
 		Fix: problem.Do("stop that program: walpost never receives the events that it confirms").
 			Warn("If it is Debezium, follow docs/from-debezium.md instead, because stopping a connector with slot.drop.on.stop=true drops the slot"),
@@ -172,7 +172,7 @@ func Stranger(info *Info) *catalog.Error {
 }
 
 // heldBy is the refusal of a slot that is active.
-func heldBy(info *Info) *catalog.Error {
+func heldBy(info *Info) *problem.Error {
 	if e := OnlyPrinted(info); e != nil {
 		return e
 	}
@@ -180,8 +180,8 @@ func heldBy(info *Info) *catalog.Error {
 		return e
 	}
 	if info.ConfirmedFlushLSN == nil { // PostgreSQL sets it when the slot is made
-		e := &catalog.Error{
-			Kind: catalog.ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "nothing is published yet: slot " + strconv.Quote(info.Name) + " is being created" + holder(info),
+		e := &problem.Error{
+			Kind: catalog.ErrInUse, Err: &catalog.Cause{SQLState: pgerrcode.ObjectInUse}, Text: "nothing is published yet: slot " + strconv.Quote(info.Name) + " is being created" + holder(info),
 			Fix: problem.Plain("PostgreSQL waits for open transactions before it creates a slot; the relay continues when they finish"),
 		}
 		if p := cmp.Or(info.RestartPinner, info.Unaged); p != nil {
@@ -189,7 +189,7 @@ func heldBy(info *Info) *catalog.Error {
 		}
 		return e
 	}
-	return &catalog.Error{Kind: catalog.ErrInUse, SQLState: pgerrcode.ObjectInUse, Text: "slot " + strconv.Quote(info.Name) + " is active" + holder(info), Fix: problem.Plain(inUseHint)}
+	return &problem.Error{Kind: catalog.ErrInUse, Err: &catalog.Cause{SQLState: pgerrcode.ObjectInUse}, Text: "slot " + strconv.Quote(info.Name) + " is active" + holder(info), Fix: problem.Plain(inUseHint)}
 }
 
 // holder names the session that has the slot.
@@ -217,26 +217,26 @@ func (s *Stream) look(ctx context.Context) (*Info, error) {
 	return Inspect(ctx, conn, s.opt.Slot)
 }
 
-func notFound(slot string, cause error) *catalog.Error {
-	return &catalog.Error{
-		Kind: ErrNotFound, SQLState: pgerrcode.UndefinedObject, Err: cause,
+func notFound(slot string, cause error) *problem.Error {
+	return catalog.AppendCause(&problem.Error{
+		Kind: ErrNotFound, Err: &catalog.Cause{SQLState: pgerrcode.UndefinedObject, Err: cause},
 		Text: fmt.Sprintf("slot %q does not exist", slot),
 		Fix: problem.Describe("for a first setup, run %q", walpost.Init).
 			OrElse(problem.Describe("if the slot was dropped or is missing on this server, %q recreates it and backfills the missing events from the table",
 				walpost.Recover)),
-	}
+	})
 }
 
 // WithoutTable gives an error the way out that there is where events are logical messages: nothing
 // can publish them from a table.
 func WithoutTable(err error) error {
 	const lost = "unsent logical messages cannot be backfilled, so the application must write them again"
-	e, ok := errors.AsType[*catalog.Error](err)
+	e, ok := catalog.Definite(err)
 	switch {
 	case !ok:
 	case e.Kind == ErrLost:
 		e.Fix = problem.Do("%q recreates the slot; %s", walpost.Recover, lost)
-	case e.Kind == ErrNotFound:
+	case e.Kind == ErrNotFound && catalog.SQLState(err) != "": // from notFound
 		e.Fix = problem.Describe("for a first setup, run %q", walpost.Init).
 			Or("if the slot was dropped or is missing on this server, %q recreates it; %s", walpost.Recover, lost)
 	case isSkipping(err):
@@ -249,29 +249,25 @@ func WithoutTable(err error) error {
 // isSkipping says that the server cannot decode, or leaves out, rows that were written
 // when the publication did not exist, whatever it is now.
 func isSkipping(err error) bool {
-	e, ok := errors.AsType[*catalog.Error](err)
-	return ok && e.Kind == catalog.ErrPublication && e.SQLState != ""
+	e, ok := catalog.Definite(err)
+	return ok && e.Kind == catalog.ErrPublication && catalog.SQLState(err) != ""
 }
 
 // changePosition is how the server writes the position of a change. The text around it is in the server's language.
 var changePosition = regexp.MustCompile(`\b[0-9A-F]{1,8}/[0-9A-F]{1,8}\b`)
 
-// publicationGoneAt is publicationGone with the change that could not be decoded. where is the context of the server's
-// message, which ends with it.
-func publicationGoneAt(publication, code string, cause error, where string) *catalog.Error {
-	e := publicationGone(publication, code, cause)
+// publicationGone is the error for a change that was written before the publication existed. where is the context of the
+// server's message, which ends with the change's position.
+func publicationGone(publication, code string, cause error, where string) *problem.Error {
+	var at pglogrepl.LSN
 	if found := changePosition.FindAllString(where, -1); len(found) > 0 {
-		e.At, _ = pglogrepl.ParseLSN(found[len(found)-1])
+		at, _ = pglogrepl.ParseLSN(found[len(found)-1])
 	}
-	return e
-}
-
-func publicationGone(publication, code string, cause error) *catalog.Error {
-	return &catalog.Error{
-		Kind: catalog.ErrPublication, SQLState: code, Err: cause,
+	return catalog.AppendCause(&problem.Error{
+		Kind: catalog.ErrPublication, Err: &catalog.Cause{SQLState: code, At: at, Err: cause},
 		Text: fmt.Sprintf("publication %q did not exist at this point of the WAL", publication),
 		Fix: problem.If("the publication is missing",
 			"run %q to create it; the relay then skips that part of the WAL and backfills it from the table", walpost.Init).
 			Else("If it exists, or the error persists, stop the relay, run %q, start it again, and backfill with %q", walpost.SlotSkip, walpost.Recover),
-	}
+	})
 }

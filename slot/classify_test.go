@@ -33,7 +33,7 @@ func TestAnotherLanguage(t *testing.T) {
 	must.OK(t, err)
 	for name, tc := range map[string]struct {
 		slot, code, routine, message string
-		kind                         error // nil: not an *Error of this package
+		kind                         error // nil: no definite answer
 	}{
 		"no slot":               {"s", "42704", "ReplicationSlotAcquire", "Replikations-Slot »s« existiert nicht", ErrNotFound},
 		"no publication":        {"fine", "42704", "get_publication_oid", "Publikation »pub« existiert nicht", catalog.ErrPublication},
@@ -45,8 +45,8 @@ func TestAnotherLanguage(t *testing.T) {
 		s := &Stream{opt: StreamOptions{Config: cfg, Slot: tc.slot, Publication: "pub"}}
 		refusal := &pgconn.PgError{Severity: "FEHLER", SeverityUnlocalized: "ERROR", Code: tc.code, Message: tc.message, Routine: tc.routine}
 		err := s.typedError(t.Context(), refusal)
-		e, ok := errors.AsType[*catalog.Error](err)
-		if ok != (tc.kind != nil) || ok && (!errors.Is(e, tc.kind) || problem.Hint(e) == "" || e.SQLState == "") {
+		e, ok := catalog.Definite(err)
+		if ok != (tc.kind != nil) || ok && (!errors.Is(e, tc.kind) || problem.Hint(e) == "" || catalog.SQLState(e) == "") {
 			t.Errorf("%s: %s", name, slottest.TwoLines(err))
 		}
 		if IsPassing(err) {
@@ -113,7 +113,7 @@ func TestSlotOfAnotherProgram(t *testing.T) {
 
 func TestNextStepForAMissingPublicationCoversOneThatExists(t *testing.T) {
 	t.Parallel()
-	step := publicationGone("p", "42704", nil).Remedy().First()
+	step := publicationGone("p", "42704", nil, "").Remedy().First()
 	if step.If == "" || !strings.Contains(step.Else.String(), walpost.SlotSkip.String()) {
 		t.Errorf("the next step is: %s", step.Text())
 	}

@@ -62,19 +62,19 @@ func AddServerCheck(b *pg.Batch, conn *pgx.Conn) *ServerCheck {
 func judgeServer(version int, name, level string, standby bool) error {
 	switch {
 	case version < oldestVersion:
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrServer,
 			Text: "PostgreSQL " + name + " is too old",
 			Fix:  problem.Plain("upgrade to 14 or later"),
 		}
 	case standby && version < 160000:
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrServer,
 			Text: "the server is a standby, and PostgreSQL " + name + " does not support logical decoding on a standby",
 			Fix:  problem.Plain("remove target_session_attrs from --dsn and connect to the primary; decoding on a standby needs PostgreSQL 16 or later"),
 		}
 	case level != "logical" && (level != "replica" || version < 190000): // from 19 on, a logical slot raises effective_wal_level
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrServer,
 			Text: "wal_level is " + strconv.Quote(level) + ", and logical replication needs \"logical\"",
 			Fix: problem.SQL("alter system set wal_level = logical").Warn(", then restart the server").
@@ -103,8 +103,8 @@ func CheckFree(ctx context.Context, conn *pgx.Conn, slots int) error {
 	return e
 }
 
-func noFreeSlot(used, limit int) *catalog.Error {
-	return &catalog.Error{
+func noFreeSlot(used, limit int) *problem.Error {
+	return &problem.Error{
 		Kind: catalog.ErrServer,
 		Text: fmt.Sprintf("no replication slot is free: %d of %d are used (max_replication_slots)", used, limit),
 		Fix:  problem.Plain(moreSlotsHint),
@@ -230,7 +230,7 @@ func DescribeCreation(ctx context.Context, conn *pgx.Conn, opt CreateOptions, er
 	if !ok || pg.IsPluginRefused(err) {
 		return catalog.Describe(doing, err)
 	}
-	e := &catalog.Error{Kind: catalog.ErrServer, Text: doing, SQLState: pe.Code, Err: err}
+	e := &problem.Error{Kind: catalog.ErrServer, Text: doing, Err: err}
 	switch pe.Code {
 	case pgerrcode.InsufficientPrivilege:
 		e.Kind = catalog.ErrDenied
@@ -246,19 +246,17 @@ func DescribeCreation(ctx context.Context, conn *pgx.Conn, opt CreateOptions, er
 	case pgerrcode.ConfigurationLimitExceeded:
 		var used, limit int
 		if conn.QueryRow(ctx, capacitySQL).Scan(&used, &limit) != nil {
-			return e
+			break
 		}
-		full := noFreeSlot(used, limit)
-		full.SQLState = pe.Code
-		return full
+		return noFreeSlot(used, limit)
 	case pgerrcode.ObjectNotInPrerequisiteState:
 		if opt.Standby && strings.Contains(pe.Message, "wal_level") {
-			e.Err = nil
+			e.Err = &catalog.Cause{SQLState: pe.Code} // the server's message would mislead
 			e.Text = doing + `: decoding on a standby also requires wal_level "logical" on its primary`
 			e.Fix = problem.Do("on the primary: alter system set wal_level = logical, then restart it; run this again when the standby has caught up")
 		}
 	case pgerrcode.LockNotAvailable, pgerrcode.QueryCanceled:
-		e.Err = nil
+		e.Err = &catalog.Cause{SQLState: pe.Code}
 		e.Text = fmt.Sprintf("%s: waited %s for open transactions to end", doing, opt.Wait)
 		e.Fix = problem.Do("wait for those transactions or terminate them, then run the command again")
 		if opt.Standby {
@@ -279,7 +277,7 @@ func DescribeCreation(ctx context.Context, conn *pgx.Conn, opt CreateOptions, er
 			e.Fix = lags.Remedy().Then("then run the command again")
 		}
 	}
-	return e
+	return catalog.AppendCause(e)
 }
 
 func (p *Pinner) describe() string {
@@ -354,7 +352,8 @@ func LogRunning(ctx context.Context, primary *pgx.Conn, done <-chan struct{}) {
 // AsPassing says of a wait for open transactions that was given up that it can be
 // begun again: they end some time.
 func AsPassing(err error) error {
-	if e, ok := errors.AsType[*catalog.Error](err); ok && (e.SQLState == pgerrcode.LockNotAvailable || e.SQLState == pgerrcode.QueryCanceled) {
+	state := catalog.SQLState(err)
+	if e, ok := catalog.Definite(err); ok && (state == pgerrcode.LockNotAvailable || state == pgerrcode.QueryCanceled) {
 		e.Kind = catalog.ErrInUse
 	}
 	return err

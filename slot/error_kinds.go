@@ -8,7 +8,7 @@ import (
 	"github.com/walpost/walpost/slot/catalog"
 )
 
-// The kinds of an *Error that only a slot or its stream can have.
+// The kinds of error that only a slot or its stream can have.
 var (
 	ErrNotFound    = errors.New("slot not found")
 	ErrOnlyPrinted = fmt.Errorf("%w by a relay that only prints", catalog.ErrInUse)
@@ -23,6 +23,6 @@ var (
 const moreSlotsHint = "raise max_replication_slots and restart the server; to remove an unused slot instead, see docs/operator-commands.md#drain-and-drop"
 
 // protocolError is for a message that no PostgreSQL sends.
-func protocolError(text string) *catalog.Error {
-	return &catalog.Error{Kind: ErrProtocol, Text: text, Fix: problem.Plain("check that no proxy alters the replication connection; if there is none, report a bug and include the PostgreSQL version")}
+func protocolError(text string) *problem.Error {
+	return &problem.Error{Kind: ErrProtocol, Text: text, Fix: problem.Plain("check that no proxy alters the replication connection; if there is none, report a bug and include the PostgreSQL version")}
 }

@@ -65,9 +65,9 @@ func (s *Stream) HeldBack() error {
 	return heldError(s.held.text)
 }
 
-func heldError(text string) *catalog.Error {
-	return &catalog.Error{
-		Kind: catalog.ErrServer, SQLState: pgerrcode.ObjectNotInPrerequisiteState,
+func heldError(text string) *problem.Error {
+	return &problem.Error{
+		Kind: catalog.ErrServer, Err: &catalog.Cause{SQLState: pgerrcode.ObjectNotInPrerequisiteState},
 		Text: "PostgreSQL withholds events until every standby in synchronized_standby_slots has received them: " + text,
 		Fix: problem.Do("start that standby or, unless it is a newer primary than this server, " +
 			"remove its slot from synchronized_standby_slots and reload the server").

@@ -59,7 +59,7 @@ type Info struct {
 	// PrimaryLSN is how far the primary of a standby was; zero: not known, or it is one itself.
 	PrimaryLSN pglogrepl.LSN
 	Standstill *Standstill    // nil: the standby moves, or has all
-	HeldBack   *catalog.Error // a standby of synchronized_standby_slots lags, so the server sends nothing; only a Monitor sets it
+	HeldBack   *problem.Error // a standby of synchronized_standby_slots lags, so the server sends nothing; only a Monitor sets it
 
 	ServerTime    time.Time
 	ServerVersion int // server_version_num
@@ -93,11 +93,11 @@ func (i *Info) Looked() *catalog.Looked {
 func (i *Info) OmitsAttached() bool { return i != nil && catalog.OmitsAttached(i.ServerVersion) }
 
 // IdleRisk says that the server gives the slot up when no relay reads it for some time; nil: it does not.
-func (i *Info) IdleRisk() *catalog.Error {
+func (i *Info) IdleRisk() *problem.Error {
 	if i == nil || i.IdleTimeout == "" {
 		return nil
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrServer,
 		Text: "PostgreSQL invalidates the slot if no relay streams from it for " + i.IdleTimeout + " (idle_replication_slot_timeout)",
 		Fix:  problem.Plain("set it to 0, or to longer than a relay could ever be stopped or stalled, and reload the server; use max_slot_wal_keep_size to protect the disk"),

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/slot/catalog"
@@ -361,15 +362,15 @@ func (m *Monitor) compare(ctx context.Context, conn *pgx.Conn, info *Info, expec
 		// renamed since, so the relay cannot find them.
 		if slices.Contains(m.unpublished, was.OID) && !slices.ContainsFunc(published.Tables, func(t catalog.PublishedTable) bool { return t.OID == was.OID }) {
 			replaced = append(replaced, was.Table)
-			changed = &catalog.Error{
+			changed = catalog.AppendCause(&problem.Error{
 				Kind: catalog.ErrTable, Text: fmt.Sprintf("table %s was removed from publication %q, and then dropped or renamed", was.Table, published.Name),
 				Fix: catalog.ChangedHint, Err: &catalog.ReplacedError{Tables: replaced},
-			}
+			})
 		}
 	}
 	m.unpublished = nil
 	if changed == nil && told {
-		changed = &catalog.Error{Kind: catalog.ErrPublication, Text: "publication " + strconv.Quote(m.opt.Publication) + " did not publish the outbox tables for a while", Fix: catalog.ChangedHint}
+		changed = &problem.Error{Kind: catalog.ErrPublication, Text: "publication " + strconv.Quote(m.opt.Publication) + " did not publish the outbox tables for a while", Fix: catalog.ChangedHint}
 	}
 	var change *PublicationChange
 	if changed != nil || published.Mark() != expected.Mark() {

@@ -72,7 +72,7 @@ func TestRowsWithoutAPublication(t *testing.T) {
 				}
 			}
 			s.Abort()
-			if e, ok := errors.AsType[*catalog.Error](err); err != nil && (!ok || !errors.Is(e, catalog.ErrPublication) || e.SQLState != code || e.At == 0 || e.At >= end) {
+			if e, ok := catalog.Definite(err); err != nil && (!ok || !errors.Is(e, catalog.ErrPublication) || catalog.SQLState(e) != code || catalog.CauseOf(e).At == 0 || catalog.CauseOf(e).At >= end) {
 				t.Errorf("%s: %s", name, slottest.TwoLines(err))
 			}
 		}

@@ -74,7 +74,7 @@ select exists (select from pg_locks l left join pg_stat_activity a using (pid)
 
 // SnapshotLocked names a session that is no relay and has the lock of the snapshot. It gives nil if it finds none. A relay
 // waits for that session, too: without the lock, another instance could publish newer events before the rows of the table.
-func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *catalog.Error {
+func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *problem.Error {
 	var locked bool
 	if err := conn.QueryRow(ctx, strangersLockSQL, name).Scan(&locked); err != nil || !locked {
 		return nil
@@ -83,7 +83,7 @@ func SnapshotLocked(ctx context.Context, conn *pgx.Conn, name string) *catalog.E
 	if who == "" {
 		return nil
 	}
-	return &catalog.Error{Kind: catalog.ErrInUse, Text: "the snapshot or backfill for slot " + strconv.Quote(name) + " cannot start, which also blocks new events: " + who, Fix: problem.Plain(hint)}
+	return &problem.Error{Kind: catalog.ErrInUse, Text: "the snapshot or backfill for slot " + strconv.Quote(name) + " cannot start, which also blocks new events: " + who, Fix: problem.Plain(hint)}
 }
 
 // addSnapshotQuery sets held while another instance publishes rows of the tables, which come before the
@@ -92,7 +92,7 @@ func addSnapshotQuery(b *pg.Batch, opt StreamOptions, held *error) {
 	var pid int32
 	var application string
 	b.Add(snapshotSQL, []any{opt.Slot, opt.Application}, []any{&pid, &application}, func() error {
-		*held = &catalog.Error{
+		*held = &problem.Error{
 			Kind: catalog.ErrInUse, Text: fmt.Sprintf("slot %s is about to be used by PID %d (%s), which is running a snapshot or backfill first", strconv.Quote(opt.Slot), pid, application), Fix: problem.Plain(inUseHint),
 		}
 		return nil

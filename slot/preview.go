@@ -62,7 +62,7 @@ func Preview(ctx context.Context, opt PreviewOptions, each func(*Message) (more 
 	var gone error // PostgreSQL 18 only warns that it leaves rows out
 	conf.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
 		if n.Code == pgerrcode.ObjectNotInPrerequisiteState && n.Routine != standbyRoutine {
-			gone = publicationGone(opt.Publication, n.Code, errors.New(n.Message))
+			gone = publicationGone(opt.Publication, n.Code, errors.New(n.Message), "")
 		}
 	}
 	var from *frames
@@ -144,10 +144,10 @@ func createTemporary(ctx context.Context, repl *pgconn.PgConn) (string, error) {
 	statement := "set lock_timeout = '10s'; select pg_create_logical_replication_slot('" + name + "', 'pgoutput', true)"
 	_, err := repl.Exec(ctx, statement).ReadAll()
 	if pg.IsLocked(err) {
-		return "", &catalog.Error{
-			Kind: catalog.ErrServer, SQLState: pg.SQLState(err), Err: err, Text: "an open transaction keeps a temporary slot from being created",
+		return "", catalog.AppendCause(&problem.Error{
+			Kind: catalog.ErrServer, Err: err, Text: "an open transaction keeps a temporary slot from being created",
 			Fix: problem.Plain("try again when it has ended; pg_stat_activity shows it with a backend_xid"),
-		}
+		})
 	}
 	if err != nil {
 		return "", catalog.Describe("create a temporary slot", err)
@@ -166,10 +166,10 @@ func copySlot(ctx context.Context, repl *pgconn.PgConn, slot string, required bo
 		if !required {
 			return slot, nil
 		}
-		return "", &catalog.Error{
-			Kind: catalog.ErrServer, SQLState: pg.SQLState(err), Err: err, Fix: problem.Plain(moreSlotsHint),
+		return "", catalog.AppendCause(&problem.Error{
+			Kind: catalog.ErrServer, Err: err, Fix: problem.Plain(moreSlotsHint),
 			Text: "no replication slot is free for a temporary copy of slot " + strconv.Quote(slot),
-		}
+		})
 	case pgerrcode.UndefinedObject:
 		return "", notFound(slot, err)
 	}
@@ -210,12 +210,12 @@ func nextMessage(ctx context.Context, repl *pgconn.PgConn, from *frames) (Messag
 func previewFailed(opt *PreviewOptions, err error) error {
 	switch state := pg.SQLState(err); state {
 	case pgerrcode.ObjectInUse:
-		return &catalog.Error{
-			Kind: catalog.ErrInUse, SQLState: state, Err: err, Text: "slot " + strconv.Quote(opt.Slot) + " is in use, and no replication slot is free for a temporary copy of it",
+		return catalog.AppendCause(&problem.Error{
+			Kind: catalog.ErrInUse, Err: err, Text: "slot " + strconv.Quote(opt.Slot) + " is in use, and no replication slot is free for a temporary copy of it",
 			Fix: problem.Plain(moreSlotsHint),
-		}
+		})
 	case pgerrcode.UndefinedObject:
-		return publicationGone(opt.Publication, state, err)
+		return publicationGone(opt.Publication, state, err, "")
 	}
 	return catalog.Describe("preview what slot "+strconv.Quote(opt.Slot)+" will send", err)
 }

@@ -64,7 +64,7 @@ func (s *Stream) receive() (Message, error) {
 				continue
 			}
 			if msg.Code == pgerrcode.ObjectNotInPrerequisiteState {
-				return Message{}, publicationGoneAt(s.opt.Publication, msg.Code, errors.New(msg.Message), msg.Where)
+				return Message{}, publicationGone(s.opt.Publication, msg.Code, errors.New(msg.Message), msg.Where)
 			}
 		case *pgproto3.ParameterStatus, *pgproto3.NotificationResponse:
 		case *pgproto3.CopyDone, *pgproto3.CommandComplete, *pgproto3.ReadyForQuery:

@@ -68,7 +68,7 @@ func LookAtStandbys(ctx context.Context, cfg *pgx.ConnConfig, application string
 
 // OnOlderPrimary is for a slot that the newest primary lacks. It says so where an older primary runs and has the slot; else it is nil.
 // Only an operator knows which of the two the applications use.
-func OnOlderPrimary(ctx context.Context, cfg *pgx.ConnConfig, name, application string) *catalog.Error {
+func OnOlderPrimary(ctx context.Context, cfg *pgx.ConnConfig, name, application string) *problem.Error {
 	for _, old := range pg.OlderPrimaries(ctx, cfg, application) {
 		conn, err := pg.Connect(ctx, old.Config, application)
 		if err != nil {
@@ -77,7 +77,7 @@ func OnOlderPrimary(ctx context.Context, cfg *pgx.ConnConfig, name, application 
 		there, err := Inspect(ctx, conn, name)
 		_ = conn.Close(context.WithoutCancel(ctx))
 		if err == nil && there.Exists {
-			return &catalog.Error{
+			return &problem.Error{
 				Text: fmt.Sprintf("two primaries are running: the newer one lacks slot %q, and the older one at %s (timeline %d) has it", name, old.Address, old.Timeline),
 				Fix: problem.Do("if applications use %s, for example after a test promotion, stop the newer primary or remove it from --dsn, "+
 					"and restart the relay; nothing is lost", old.Address).

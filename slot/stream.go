@@ -133,7 +133,7 @@ const walSenderTimeoutDefault = "10s"
 const readBuffer = 256 << 10
 
 // Open checks the slot and starts to stream. What is wrong with the slot comes
-// back as an *Error of this package; other errors are passing faults of the
+// back as a *problem.Error with a kind; other errors are passing faults of the
 // connection.
 func Open(ctx context.Context, opt StreamOptions) (*Stream, error) {
 	if opt.StatusInterval <= 0 || opt.StatusInterval > 10*time.Second {
@@ -224,7 +224,7 @@ func (s *Stream) begin(ctx context.Context, side *pgx.Conn, info *Info) error {
 		return anotherServer("system identifiers %s and %s", info.SystemID, id.SystemID)
 	}
 	if id.XLogPos < info.position() {
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: ErrForeign,
 			Text: fmt.Sprintf("the slot's position %s is not in the WAL of the connected server (system identifier %s, at %s)", info.position(), id.SystemID, id.XLogPos),
 			Fix:  problem.Plain("check that all hosts in the DSN belong to one cluster and include its primary"),
@@ -300,7 +300,7 @@ func (s *Stream) recheckSlot(ctx context.Context, side *pgx.Conn) error {
 	}
 	s.walEnd = max(s.walEnd, end)
 	if now != s.slotAt {
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrInUse, Text: fmt.Sprintf("slot %q moved from %s to %s while the relay was acquiring it", s.opt.Slot, s.slotAt, now),
 			Fix: problem.Plain("no action is needed: another instance was using the slot, and the relay retries"),
 		}

@@ -31,7 +31,7 @@ func TestUnsendableMessage(t *testing.T) {
 	} {
 		err := (&Stream{}).typedError(t.Context(), &pgconn.PgError{Code: "22P05", Where: where})
 		// With At, a relay could pass over that place by itself.
-		if e, ok := errors.AsType[*catalog.Error](err); !ok || !errors.Is(e, ErrUnsendable) || e.MessageEnd != want || e.At != 0 {
+		if e, ok := catalog.Definite(err); !ok || !errors.Is(e, ErrUnsendable) || catalog.CauseOf(e).MessageEnd != want || catalog.CauseOf(e).At != 0 {
 			t.Errorf("%s: %#v, want the end %s", where, err, want)
 		}
 	}

@@ -19,7 +19,7 @@ import (
 func TestExitCodes(t *testing.T) {
 	t.Parallel()
 	state := func(code string) error { return pg.Describe(&pgconn.PgError{Code: code}) }
-	lost := &catalog.Error{Kind: slot.ErrLost}
+	lost := &problem.Error{Kind: slot.ErrLost}
 	for name, c := range map[string]struct {
 		err  error
 		want int
@@ -32,9 +32,9 @@ func TestExitCodes(t *testing.T) {
 		"a server that stops":    {state(pgerrcode.AdminShutdown), cli.Failure},
 		"no tables of walpost":   {problem.WithHint(checkpoint.ErrNoStore, "run init"), cli.Usage},
 		"a lost slot":            {fmt.Errorf("check: %w", lost), cli.Decision},
-		"a slot in use":          {&catalog.Error{Kind: catalog.ErrInUse}, cli.Failure},
-		"a missing table":        {&catalog.Error{Kind: catalog.ErrTable}, cli.Usage},
-		"a locked table":         {&catalog.Error{Kind: catalog.ErrTable, SQLState: pgerrcode.LockNotAvailable}, cli.Failure},
+		"a slot in use":          {&problem.Error{Kind: catalog.ErrInUse}, cli.Failure},
+		"a missing table":        {&problem.Error{Kind: catalog.ErrTable}, cli.Usage},
+		"a locked table":         {&problem.Error{Kind: catalog.ErrTable, Err: &catalog.Cause{SQLState: pgerrcode.LockNotAvailable}}, cli.Failure},
 		"a hint is no exit code": {problem.WithHint(lost, "do this"), cli.Decision},
 		"the command's own code": {&problem.Error{Code: cli.Findings, Err: lost}, cli.Findings},
 		"a code that is kept":    {KeepExitCode(lost), cli.Failure},
@@ -49,9 +49,9 @@ func TestExitCodes(t *testing.T) {
 func TestStartExit(t *testing.T) {
 	t.Parallel()
 	for want, err := range map[int]error{
-		cli.Failure:  &catalog.Error{Kind: catalog.ErrTable, Text: "table public.outbox does not exist"},
+		cli.Failure:  &problem.Error{Kind: catalog.ErrTable, Text: "table public.outbox does not exist"},
 		cli.Usage:    errors.New("a converter has a wrong setting"),
-		cli.Decision: &catalog.Error{Kind: catalog.ErrPublication, Text: "the publication does not publish all tables"},
+		cli.Decision: &problem.Error{Kind: catalog.ErrPublication, Text: "the publication does not publish all tables"},
 	} {
 		if got := cli.ExitCode(StartExit(err)); got != want {
 			t.Errorf("%v: exit code %d, want %d", err, got, want)

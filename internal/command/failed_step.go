@@ -53,7 +53,7 @@ func (s *Session) nameServer(err error) error {
 	}
 	// The driver reports a broken connection as a plain I/O error.
 	if (s.Conn.IsClosed() || s.SlotConn.IsClosed()) && Coded(err) == nil && pg.IsPassing(err) {
-		err = &pg.Error{Text: err.Error(), Fix: problem.RemedyOr(err, pg.Describe(err).Remedy()), SQLState: pg.SQLState(err), Err: err}
+		err = &pg.Error{Text: err.Error(), Fix: problem.RemedyOr(err, pg.Describe(err).Remedy()), Err: err}
 	}
 	return s.NameServer(err, postgres, s.Config.Kafka.Brokers)
 }

@@ -40,14 +40,14 @@ type Facts struct {
 	Published      *catalog.Published
 	PublicationErr error
 	Unpublished    error          // a selected table is not published; the others are
-	Locked         *catalog.Error // another role keeps the relay from reading the table
+	Locked         *problem.Error // another role keeps the relay from reading the table
 	Standbys       []slot.OnStandby
 	Followers      []string // the standbys and physical slots that the primary knows of
 	Sender         Sender
 	StreamsLarge   bool // postgres.streaming is on
 	Snapshot       SnapshotState
 	SnapshotDone   *SnapshotProgress // as stored; nil: none
-	TwoPrimaries   *catalog.Error    // an older primary has the slot
+	TwoPrimaries   *problem.Error    // an older primary has the slot
 	NoStandby      *pg.Error         // the primary lacks a synchronous standby
 	WAL            guard.Verdict
 

@@ -32,7 +32,7 @@ func (l *list) addErr(code health.Code, err error) {
 	}
 }
 
-func (l *list) addSlotErr(code health.Code, err *catalog.Error) {
+func (l *list) addSlotErr(code health.Code, err *problem.Error) {
 	if err != nil {
 		l.add(health.FindingOf(code, err))
 	}

@@ -47,7 +47,11 @@ func Describe(err error) *Error {
 	}
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
 		text, hint := describeServer(pe, nil)
-		return &Error{Text: "PostgreSQL: " + text, Fix: hint, SQLState: pe.Code, Err: err, permanent: !IsPassing(err)}
+		e := &Error{Text: "PostgreSQL: " + text, Fix: hint, Err: err}
+		if !IsPassing(err) {
+			e.Kind = errPermanent
+		}
+		return e
 	}
 	text, hint := describeNetwork(err)
 	return &Error{Text: "the connection to PostgreSQL was lost: " + text, Fix: hint, Err: err}
@@ -64,8 +68,12 @@ func describeConnect(err error, cfg *pgconn.Config, shared bool) *Error {
 		return e // Hosts refused the server
 	}
 	misled := !shared && throughPooler(err)
-	e := &Error{Err: err, SQLState: SQLState(err), permanent: misled || !IsPassing(err)}
-	e.NoPrimary = !e.permanent && !loginRefused(err)
+	e := &Error{Err: err}
+	if misled || !IsPassing(err) {
+		e.Kind = errPermanent
+	} else if !loginRefused(err) {
+		e.Kind = ErrNoPrimary
+	}
 	var what string
 	switch pe, ok := errors.AsType[*pgconn.PgError](err); {
 	case misled:

@@ -106,7 +106,7 @@ const fileHint = "make the file readable by walpost, or correct its path in the 
 
 // BadDSN returns the permanent error for a DSN that cannot be used.
 func BadDSN(reason, hint string) error {
-	return &Error{Text: "the DSN cannot be read: " + reason, Fix: problem.Plain(hint), permanent: true}
+	return &Error{Text: "the DSN cannot be read: " + reason, Fix: problem.Plain(hint), Kind: errPermanent}
 }
 
 func dsnFault(err error) (reason, hint string) {

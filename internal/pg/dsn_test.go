@@ -182,8 +182,8 @@ func TestDescribeBrokenConnection(t *testing.T) {
 	if want := "PostgreSQL: terminating connection due to administrator command (SQLSTATE 57P01)"; e.Error() != want {
 		t.Errorf("got %q", e.Error())
 	}
-	if !IsPassing(e) || e.SQLState != "57P01" || !strings.Contains(e.Hint(), "check that the server is running") {
-		t.Errorf("passing %v, state %s, hint %q", IsPassing(e), e.SQLState, e.Hint())
+	if !IsPassing(e) || SQLState(e) != "57P01" || !strings.Contains(e.Hint(), "check that the server is running") {
+		t.Errorf("passing %v, state %s, hint %q", IsPassing(e), SQLState(e), e.Hint())
 	}
 	if Describe(nil) != nil {
 		t.Error("no error is described")

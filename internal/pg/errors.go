@@ -15,17 +15,15 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 )
 
-// Error says in one line what is wrong with a connection or a statement and in
-// another what to do about it. Neither holds a password.
-type Error struct {
-	Text     string
-	Fix      *problem.Remedy // may be nil
-	SQLState string          // of the server's error, when there is one
-	Err      error           // the cause, may be nil
+// Error is a problem.Error that comes from a connection or a statement. Its own type tells callers that PostgreSQL is
+// the source, and keeps it from counting as a definite answer about a slot or a table. It never holds a password.
+type Error problem.Error
 
-	NoPrimary bool // see IsNoPrimary
-	permanent bool
-}
+// The kinds of an Error. Without one, its cause decides whether it passes.
+var (
+	ErrNoPrimary = errors.New("no primary accepts connections") // see IsNoPrimary
+	errPermanent = errors.New("permanent")                      // it does not pass, whatever its cause
+)
 
 func (e *Error) Error() string { return e.Text }
 
@@ -100,7 +98,7 @@ func IsPassing(err error) bool {
 	if err == nil || errors.Is(err, context.Canceled) {
 		return false
 	}
-	if e, ok := errors.AsType[*Error](err); ok && e.permanent {
+	if e, ok := errors.AsType[*Error](err); ok && e.Kind == errPermanent {
 		return false
 	}
 	if refusedByPooler(err) {

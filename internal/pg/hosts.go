@@ -305,7 +305,9 @@ func (s *session) check(ctx context.Context, conn *pgconn.PgConn) error {
 	is.Address = conn.Conn().RemoteAddr().String()
 	if is.InRecovery && s.any {
 		err := isStandby(is)
-		err.NoPrimary = !s.refused
+		if !s.refused {
+			err.Kind = ErrNoPrimary
+		}
 		return err
 	}
 	// The checkpoint's connection outlives a session, and must not follow a proxy to an old primary

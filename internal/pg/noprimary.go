@@ -12,7 +12,7 @@ import (
 // that broke later.
 func IsNoPrimary(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	return ok && (e.NoPrimary || IsNoPrimary(e.Err))
+	return ok && (e.Kind == ErrNoPrimary || IsNoPrimary(e.Err))
 }
 
 // loginRefused reports whether a running server or the token service turned a connection attempt down.

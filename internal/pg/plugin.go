@@ -40,7 +40,7 @@ func CheckPlugin(ctx context.Context, conn *pgx.Conn) error {
 	if slices.ContainsFunc(libraryName.FindAllString(list, -1), isPgoutput) {
 		return nil
 	}
-	return &Error{Text: "output_plugin_libraries does not allow pgoutput: it is '" + list + "'", Fix: problem.Plain(pluginHint), permanent: true}
+	return &Error{Text: "output_plugin_libraries does not allow pgoutput: it is '" + list + "'", Fix: problem.Plain(pluginHint), Kind: errPermanent}
 }
 
 // libraryName matches an element of a list of libraries. A quoted one may contain commas.

@@ -56,7 +56,7 @@ func noStrangers(ctx context.Context, conn *pgconn.PgConn, sql string) error {
 			return err
 		}
 		if len(r.Rows) > 0 {
-			return &Error{Text: string(r.Rows[0][0]), Fix: problem.Plain(string(r.Rows[0][1])), permanent: true}
+			return &Error{Text: string(r.Rows[0][0]), Fix: problem.Plain(string(r.Rows[0][1])), Kind: errPermanent}
 		}
 	}
 	return nil

@@ -97,7 +97,7 @@ func checkPooledSyntax(conn *pgconn.PgConn, role string) error {
 			Text: fmt.Sprintf("a pooler or proxy has dropped the startup parameter %s, which is %s in this session", name, reported),
 			Fix: problem.If("only walpost uses this role", "run alter role %s set %s = %s, and restart the pooler", QuoteIdent(role), name, QuoteLiteral(pinned[name])).
 				Or("Otherwise give walpost a role of its own, or use the direct endpoint of the server in --dsn"),
-			permanent: true,
+			Kind: errPermanent,
 		}
 	}
 	return nil

@@ -174,6 +174,8 @@ func unreachable(list []found, cfg *pgx.ConnConfig) error {
 		}
 	}
 	err := describeConnect(errors.Join(errs...), &cfg.Config, IsPooled(cfg))
-	err.NoPrimary = err.NoPrimary && !anyLoginRefused(list)
+	if err.Kind == ErrNoPrimary && anyLoginRefused(list) {
+		err.Kind = nil
+	}
 	return err
 }

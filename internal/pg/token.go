@@ -54,7 +54,7 @@ func (t Tokens) setPassword(ctx context.Context, cfg *pgconn.Config, conn net.Co
 	}
 	secure, ok := conn.(*tls.Conn)
 	if !ok || !Verified(cfg) {
-		return conn, &Error{Text: UnverifiedText, Fix: problem.Plain(UnverifiedHint), permanent: true}
+		return conn, &Error{Text: UnverifiedText, Fix: problem.Plain(UnverifiedHint), Kind: errPermanent}
 	}
 	if err := secure.HandshakeContext(ctx); err != nil {
 		return conn, err
@@ -66,7 +66,9 @@ func (t Tokens) setPassword(ctx context.Context, cfg *pgconn.Config, conn net.Co
 	if err != nil {
 		e := &Error{Text: "log in to PostgreSQL at " + addresses(cfg) + ": " + err.Error(), Fix: problem.RemedyOf(err), Err: errNoToken}
 		var kind problem.Classified
-		e.permanent = !errors.As(err, &kind) || !kind.Passing()
+		if !errors.As(err, &kind) || !kind.Passing() {
+			e.Kind = errPermanent
+		}
 		return conn, e
 	}
 	cfg.Password = token

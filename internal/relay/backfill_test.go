@@ -232,7 +232,7 @@ func TestRefillWaitsForKafka(t *testing.T) {
 			b.fault = err
 			b.notify()
 		}
-		fail(&catalog.Error{Kind: catalog.ErrPublication, Text: "no publication", At: 500})
+		fail(&problem.Error{Kind: catalog.ErrPublication, Text: "no publication", Err: &catalog.Cause{At: 500}})
 		b.await("the end of the session", func() bool { return b.relay.current().taken.Load() == 600 })
 		fail(nil)
 		b.await("Kafka as the reason", func() bool { return b.relay.Snapshot().Reason == health.TopicMissing })

@@ -169,8 +169,8 @@ func newUnsendableError(err error, t *decoder.Transaction, noTable bool) *unsend
 	e := &unsendableError{err: err, noTable: noTable}
 	if t != nil {
 		e.commit = t.CommitLSN
-	} else if cause, ok := errors.AsType[*catalog.Error](err); ok {
-		e.messageEnd = cause.MessageEnd
+	} else {
+		e.messageEnd = catalog.CauseOf(err).MessageEnd
 	}
 	return e
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/relay/backfill"
 	"github.com/walpost/walpost/internal/relay/progress"
 	"github.com/walpost/walpost/internal/testkit/must"
@@ -56,12 +57,12 @@ func TestStandbyWatchesOnlyAStreamingRelay(t *testing.T) {
 	t.Parallel()
 	const untilFree = 100 * time.Millisecond
 	for name, test := range map[string]struct {
-		held     *catalog.Error
+		held     *problem.Error
 		sessions int // when the watch has returned
 	}{
-		"streaming relay":     {&catalog.Error{Kind: catalog.ErrInUse, SQLState: pgerrcode.ObjectInUse}, 1},
-		"relay in a backfill": {&catalog.Error{Kind: catalog.ErrInUse}, 0},
-		"another program":     {&catalog.Error{Kind: slot.ErrStranger, SQLState: pgerrcode.ObjectInUse}, 0},
+		"streaming relay":     {&problem.Error{Kind: catalog.ErrInUse, Err: &catalog.Cause{SQLState: pgerrcode.ObjectInUse}}, 1},
+		"relay in a backfill": {&problem.Error{Kind: catalog.ErrInUse}, 0},
+		"another program":     {&problem.Error{Kind: slot.ErrStranger, Err: &catalog.Cause{SQLState: pgerrcode.ObjectInUse}}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -102,7 +103,7 @@ func TestI9YieldLeavesThePublicationToTheHolder(t *testing.T) {
 				b.tables = before
 				b.start()
 				synctest.Wait()
-				b.refuse(&catalog.Error{Kind: catalog.ErrInUse})
+				b.refuse(&problem.Error{Kind: catalog.ErrInUse})
 				b.cut()
 				b.await("a standby", b.relay.WaitsForSlot)
 				synctest.Wait()
@@ -181,7 +182,7 @@ func TestI9YieldWithoutACheckpoint(t *testing.T) {
 		b.start()
 		synctest.Wait()
 		b.relay.checkpointer.Disable(checkpoint.ErrNoStore)
-		b.refuse(&catalog.Error{Kind: catalog.ErrInUse})
+		b.refuse(&problem.Error{Kind: catalog.ErrInUse})
 		b.cut()
 		b.await("a standby", b.relay.WaitsForSlot)
 		synctest.Wait()

@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -156,11 +155,11 @@ func (p *publication) forget() {
 // noteUnpublished keeps the table that an error of a session names as not published. Another table can take its place before
 // the publication is mended, or the relay is started again. Then only this tells that rows are missing (I9).
 func (p *publication) noteUnpublished(ctx context.Context, failed error) {
-	e, ok := errors.AsType[*catalog.Error](failed)
-	if !ok || e.Unpublished == nil {
+	table := catalog.CauseOf(failed).Unpublished
+	if table == nil {
 		return
 	}
-	reported := append([]catalog.Unpublished{*e.Unpublished}, tables.AllUnpublished(p.monitor.Latest().SelectionErr)...)
+	reported := append([]catalog.Unpublished{*table}, tables.AllUnpublished(p.monitor.Latest().SelectionErr)...)
 	p.mu.Lock()
 	for _, t := range reported {
 		if !slices.Contains(p.unpublished, t) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/record/event"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/backfill"
@@ -240,7 +241,7 @@ func TestI9BehindTheNearestGap(t *testing.T) {
 func TestUndecodableBehindASkippedGap(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	gone := &catalog.Error{Kind: catalog.ErrPublication, At: 500}
+	gone := &problem.Error{Kind: catalog.ErrPublication, Err: &catalog.Cause{At: 500}}
 	if at := b.relay.unpublishedAt(b.relay.current(), gone); at != 500 {
 		t.Errorf("the stream lacks rows at %s", at)
 	}

@@ -88,8 +88,8 @@ func (r *Relay) readable(ctx context.Context, from, end pglogrepl.LSN) (bool, er
 	for d := decoder.New(); ; {
 		msg, err := stream.Receive()
 		if err != nil {
-			e, ok := errors.AsType[*catalog.Error](err)
-			return !ok || e.At == 0 || e.At >= end, context.Cause(ctx)
+			at := catalog.CauseOf(err).At
+			return at == 0 || at >= end, context.Cause(ctx)
 		}
 		if msg.Keepalive {
 			if msg.ServerWALEnd >= end {

@@ -117,9 +117,9 @@ func (r *Relay) unpublishedAt(t *term, err error) pglogrepl.LSN {
 	if left, ok := errors.AsType[*leftOutError](err); ok {
 		return left.at
 	}
-	if e, ok := errors.AsType[*catalog.Error](err); ok && e.At > 0 { // the server could not decode
+	if at := catalog.CauseOf(err).At; at > 0 { // the server could not decode
 		// Its transaction may have begun before the last one that came, and before the session.
-		return max(e.At, t.tracker.Mark(), r.status.history().LSN)
+		return max(at, t.tracker.Mark(), r.status.history().LSN)
 	}
 	if reject, ok := errors.AsType[*event.Reject](err); ok && r.streamed && !reject.Passing {
 		return reject.LSN // rows without a column make no events

@@ -357,8 +357,8 @@ func (r *Relay) noteSlotGone(ctx context.Context, cause error) {
 // waitsForStreamingRelay reports whether the last attempt failed because another relay's walsender has the slot.
 // A relay that publishes a snapshot or a backfill has none.
 func (r *Relay) waitsForStreamingRelay(cause error) bool {
-	held, ok := errors.AsType[*catalog.Error](cause)
-	return ok && held.SQLState == pgerrcode.ObjectInUse && r.status.is(health.WaitingForSlot, health.SlotInUse)
+	_, definite := catalog.Definite(cause)
+	return definite && catalog.SQLState(cause) == pgerrcode.ObjectInUse && r.status.is(health.WaitingForSlot, health.SlotInUse)
 }
 
 // pause waits before the next attempt, or until the publication is repaired.

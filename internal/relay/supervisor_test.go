@@ -27,8 +27,8 @@ func TestReconnectBackoff(t *testing.T) {
 		maxAttempts int
 		resumesIn   time.Duration
 	}{
-		"server down":          {&pg.Error{Err: syscall.ECONNREFUSED, NoPrimary: true}, 1500, 500 * time.Millisecond},
-		"not yet promoted":     {&pg.Error{Err: pg.ErrStandby, NoPrimary: true}, 1500, 500 * time.Millisecond},
+		"server down":          {&pg.Error{Err: syscall.ECONNREFUSED, Kind: pg.ErrNoPrimary}, 1500, 500 * time.Millisecond},
+		"not yet promoted":     {&pg.Error{Err: pg.ErrStandby, Kind: pg.ErrNoPrimary}, 1500, 500 * time.Millisecond},
 		"broken after login":   {io.ErrUnexpectedEOF, 35, 30 * time.Second},
 		"too many connections": {&pgconn.PgError{Code: pgerrcode.TooManyConnections}, 35, 30 * time.Second},
 		"wrong password":       {&pgconn.PgError{Code: pgerrcode.InvalidPassword}, 20, time.Minute},

@@ -27,7 +27,7 @@ func TestUnsendableRow(t *testing.T) {
 		_, end := b.commit(row{"1", "a", "one"})
 		b.mu.Lock()
 		b.add(999, beginMessage(800))
-		b.fault = &catalog.Error{Kind: slot.ErrUnsendable, Text: "PostgreSQL cannot send a row", Fix: problem.Plain("upgrade it")}
+		b.fault = &problem.Error{Kind: slot.ErrUnsendable, Text: "PostgreSQL cannot send a row", Fix: problem.Plain("upgrade it")}
 		b.mu.Unlock()
 		b.start()
 		b.awaitConfirmed(end)
@@ -47,9 +47,9 @@ func TestUnsendableHints(t *testing.T) {
 	t.Parallel()
 	for _, noTable := range []bool{false, true} {
 		for want, e := range map[string]*unsendableError{
-			"--to 0/321 ": newUnsendableError(&catalog.Error{MessageEnd: 0x200}, &decoder.Transaction{CommitLSN: 0x320}, noTable),
-			"--to 0/200 ": newUnsendableError(&catalog.Error{MessageEnd: 0x200}, nil, noTable),
-			"--leave-gap": newUnsendableError(&catalog.Error{}, nil, noTable),
+			"--to 0/321 ": newUnsendableError(&problem.Error{Err: &catalog.Cause{MessageEnd: 0x200}}, &decoder.Transaction{CommitLSN: 0x320}, noTable),
+			"--to 0/200 ": newUnsendableError(&problem.Error{Err: &catalog.Cause{MessageEnd: 0x200}}, nil, noTable),
+			"--leave-gap": newUnsendableError(&problem.Error{}, nil, noTable),
 		} {
 			if h := problem.Hint(e); !strings.Contains(h, want) || noTable && (strings.Contains(h, "table") || !strings.Contains(h, "advance --to ")) {
 				t.Errorf("without a table: %v; want %q in the hint %q", noTable, want, h)

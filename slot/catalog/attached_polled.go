@@ -121,7 +121,7 @@ func CheckPolledSince(ctx context.Context, conn *pgx.Conn, mark string) error {
 	if len(t.Attached.Filled)+len(t.Attached.Unchecked) == 0 {
 		return nil
 	}
-	return &Error{
+	return &problem.Error{
 		Kind: ErrTable, Text: "a partition that was attached to " + t.String() + " may have unpublished rows, and no relay has checked them",
 		Fix: problem.Plain("start the relay, which needs SELECT on the table to check them"),
 	}

@@ -50,7 +50,7 @@ func (p *Published) Changed(now *Published) error {
 	if len(replaced) > 0 {
 		changed.Err = &ReplacedError{replaced}
 	}
-	return changed
+	return AppendCause(changed)
 }
 
 // hadAnotherName says that a table had another name for a while since, and that what was written to a table
@@ -70,9 +70,9 @@ func (t PublishedTable) schemaSwapped(now PublishedTable) bool {
 }
 
 // difference is the first one that Changed tells of.
-func (p *Published) difference(now *Published) *Error {
-	changed := func(kind error, format string, args ...any) *Error {
-		return &Error{Kind: kind, Text: fmt.Sprintf(format, args...), Fix: ChangedHint}
+func (p *Published) difference(now *Published) *problem.Error {
+	changed := func(kind error, format string, args ...any) *problem.Error {
+		return &problem.Error{Kind: kind, Text: fmt.Sprintf(format, args...), Fix: ChangedHint}
 	}
 	switch {
 	case now.Name != p.Name && now.OID == p.OID:

@@ -31,7 +31,7 @@ func CheckChildren(ctx context.Context, conn *pgx.Conn, t Table, oid uint32, tab
 			if err := CheckExtensions(ctx, conn, []Table{t}); err != nil { // chunks can have another schema
 				return err
 			}
-			return &Error{
+			return &problem.Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("table %s inherits from the outbox table %s: rows that are written to it are not published", child, t),
 				Fix: problem.Do("drop the trigger or rule that writes to it, and then: begin; insert into %s overriding system value select * from %s; "+

@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
@@ -23,7 +22,7 @@ func TestHintForChildren(t *testing.T) {
 	for name, drops := range map[string]bool{"ordinary": true, "hyper": false, "custom": false} {
 		def, err := FindTable(t.Context(), conn, Table{Schema: "public", Name: name})
 		must.OK(t, err)
-		e, ok := errors.AsType[*Error](CheckChildren(t.Context(), conn, def.Table, def.OID, nil))
+		e, ok := Definite(CheckChildren(t.Context(), conn, def.Table, def.OID, nil))
 		if !ok || e.Kind != ErrTable || strings.Contains(problem.Hint(e), "drop table") != drops || strings.Contains(e.Text, "hypertable") == drops {
 			t.Errorf("%s: %#v", name, e)
 		}

@@ -107,7 +107,7 @@ func (c *Coverage) selectTables(ctx context.Context, conn *pgx.Conn, selector Se
 // errRenamed says that a table was renamed or dropped between two queries of one check.
 var errRenamed = errors.New("an outbox table was renamed during the check")
 
-// check returns an *Error for a definite answer. Other errors mean that there was none.
+// check returns a *problem.Error for a definite answer. Other errors mean that there was none.
 func (c Coverage) check(ctx context.Context, conn *pgx.Conn) (*Published, error) {
 	tables := slices.Concat(c.Named, c.selected)
 	for {
@@ -138,11 +138,11 @@ func (c Coverage) checkAgainst(ctx context.Context, conn *pgx.Conn, p *Publicati
 		if len(tables) > 0 {
 			hint = hint.Warn("rows written meanwhile are backfilled from the table, so grant the relay SELECT on it first")
 		}
-		return nil, &Error{Kind: ErrPublication, Text: "publication " + quote(c.Publication) + " does not exist", Fix: hint}
+		return nil, &problem.Error{Kind: ErrPublication, Text: "publication " + quote(c.Publication) + " does not exist", Fix: hint}
 	}
 	if !p.Insert {
 		fix := "alter publication " + pg.QuoteIdent(p.Name) + " set (publish = 'insert')"
-		return nil, &Error{
+		return nil, &problem.Error{
 			Kind: ErrPublication,
 			Text: "publication " + quote(p.Name) + " does not publish inserts",
 			Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),

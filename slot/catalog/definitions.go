@@ -52,7 +52,7 @@ func describeTables(ctx context.Context, conn *pgx.Conn, tables []Table, publica
 	return byName, nil
 }
 
-// CheckSelected returns an *Error for the first table that pg.CheckSelected refuses.
+// CheckSelected returns a *problem.Error for the first table that pg.CheckSelected refuses.
 func CheckSelected(ctx context.Context, conn *pgx.Conn, tables ...Table) error {
 	names := make([]string, len(tables))
 	for i, t := range tables {
@@ -61,7 +61,7 @@ func CheckSelected(ctx context.Context, conn *pgx.Conn, tables ...Table) error {
 	refused, err := pg.CheckSelected(ctx, conn, names, false)
 	for _, name := range names {
 		if e := refused[name]; e != nil {
-			return &Error{Kind: ErrTable, Text: e.Text, Fix: e.Remedy(), Err: e}
+			return AppendCause(&problem.Error{Kind: ErrTable, Text: e.Text, Fix: e.Remedy(), Err: e})
 		}
 	}
 	return err
@@ -116,7 +116,7 @@ func (f *foundTables) definitions(isSelected func(Table) bool) (defs []*Definiti
 			if isSelected(t.Table) {
 				continue
 			}
-			return nil, &Error{
+			return nil, &problem.Error{
 				Kind: ErrTable,
 				Text: t.String() + " is not a table",
 				Fix:  problem.Plain("specify the underlying table: views and foreign tables cannot be published"),

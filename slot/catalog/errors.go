@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
@@ -10,7 +11,8 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// The kinds that callers branch on. An *Error has one of these, or of those in package slot, and so can a *problem.Error.
+// The kinds that callers branch on. A definite answer about a slot, a publication or a table is a *problem.Error with
+// one of these kinds, or of those in package slot.
 var (
 	ErrInUse       = errors.New("slot in use")               // passing: another instance streams
 	ErrUnfit       = errors.New("unsuitable slot")           // two_phase, plugin, database, physical
@@ -20,14 +22,10 @@ var (
 	ErrDenied      = errors.New("not permitted")             // authentication or privileges
 )
 
-// Error is a definite answer about a slot, a publication or a table. Only package slot and its subpackages create one.
-// It never contains a password.
-type Error struct {
-	Kind     error
-	Text     string
-	Fix      *problem.Remedy // may be nil
-	SQLState string          // of the server's error, when there is one
-	Err      error           // the cause, may be nil
+// Cause holds the facts behind a definite answer that callers act on. It is the Err of a problem.Error.
+type Cause struct {
+	Err      error  // the server's error, may be nil
+	SQLState string // the server's code, if Err does not carry it
 	// At is the change that the server could not decode; zero: it is none of that, or the server did not say.
 	At pglogrepl.LSN
 	// MessageEnd is the end of the logical message that the server could not send; zero: it failed on something else.
@@ -36,31 +34,30 @@ type Error struct {
 	Unpublished *Unpublished
 }
 
-func (e *Error) Error() string {
-	if e.Err == nil {
-		return e.Text
+func (c *Cause) Error() string {
+	if c.Err == nil {
+		return ""
 	}
-	cause := e.Err.Error()
-	if strings.Contains(e.Text, cause) {
-		return e.Text
-	}
-	return e.Text + ": " + cause
+	return c.Err.Error()
 }
 
-// Remedy returns what to do.
-func (e *Error) Remedy() *problem.Remedy { return e.Fix }
+// Unwrap returns the server's error.
+func (c *Cause) Unwrap() error { return c.Err }
 
-// Unwrap gives the kind and the cause.
-func (e *Error) Unwrap() []error {
-	if e.Err == nil {
-		return []error{e.Kind}
+// CauseOf returns the Cause in err's tree, or an empty one.
+func CauseOf(err error) Cause {
+	if c, ok := errors.AsType[*Cause](err); ok {
+		return *c
 	}
-	return []error{e.Kind, e.Err}
+	return Cause{}
 }
 
-// Problem returns e as a problem.Error of the same kind.
-func (e *Error) Problem() *problem.Error {
-	return &problem.Error{Kind: e.Kind, Text: e.Error(), Fix: e.Fix, Err: e}
+// AppendCause adds the message of e's cause to e's text, unless the text quotes it already.
+func AppendCause(e *problem.Error) *problem.Error {
+	if e.Err != nil && !strings.Contains(e.Text, e.Err.Error()) {
+		e.Text += ": " + e.Err.Error()
+	}
+	return e
 }
 
 // Definite returns the outermost error in err's tree that has a kind. Without one, err says only that a query got no answer.
@@ -69,8 +66,6 @@ func Definite(err error) (*problem.Error, bool) {
 		return e, true
 	}
 	switch err := err.(type) {
-	case *Error:
-		return err.Problem(), true
 	case interface{ Unwrap() error }:
 		return Definite(err.Unwrap())
 	case interface{ Unwrap() []error }:
@@ -83,10 +78,5 @@ func Definite(err error) (*problem.Error, bool) {
 	return nil, false
 }
 
-// SQLState is like pg.SQLState, and also finds the code of an Error that has no cause.
-func SQLState(err error) string {
-	if e, ok := errors.AsType[*Error](err); ok && e.SQLState != "" {
-		return e.SQLState
-	}
-	return pg.SQLState(err)
-}
+// SQLState is like pg.SQLState, and also finds the code of a Cause.
+func SQLState(err error) string { return cmp.Or(CauseOf(err).SQLState, pg.SQLState(err)) }

@@ -43,8 +43,8 @@ func (p *Publication) excepts(ctx context.Context, conn *pgx.Conn, def *Definiti
 	if len(others) > 0 {
 		fix += " except (table " + strings.Join(others, ", ") + ")"
 	}
-	return &Error{
-		Kind: ErrPublication, Unpublished: &Unpublished{def.Table, def.OID},
+	return &problem.Error{
+		Kind: ErrPublication, Err: &Cause{Unpublished: &Unpublished{def.Table, def.OID}},
 		Text: fmt.Sprintf("publication %q excludes table %s in its EXCEPT clause", p.Name, def.Table),
 		Fix:  problem.Plain("begin; " + fix + "; " + alter + "(publish = '" + p.Operations() + "'); commit; rows written meanwhile are shown as a gap"),
 	}

@@ -29,7 +29,7 @@ func TestExcepted(t *testing.T) {
 		exclude := `alter publication p set all tables except (table "Other", ` + entry + ")"
 		slottest.Exec(t, conn, exclude)
 		_, err = CheckPublication(ctx, conn, "p", tables)
-		e, ok := errors.AsType[*Error](err)
+		e, ok := Definite(err)
 		if !ok || !errors.Is(err, ErrPublication) || !strings.Contains(e.Text, "EXCEPT") {
 			t.Fatalf("%s: %s", table, slottest.TwoLines(err))
 		}
@@ -38,7 +38,7 @@ func TestExcepted(t *testing.T) {
 		after, err := CheckPublication(ctx, conn, "p", tables)
 		must.OK(t, err)
 		seen := *before
-		seen.Unpublished = []Unpublished{*e.Unpublished}
+		seen.Unpublished = []Unpublished{*CauseOf(e).Unpublished}
 		if after.ChangedSince(seen.Mark()) == nil {
 			t.Errorf("%s: no change after a relay has seen the exclusion", table)
 		}

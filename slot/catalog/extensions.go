@@ -66,7 +66,7 @@ func (e *extensions) check(ctx context.Context, conn *pgx.Conn, tables []Table) 
 }
 
 func citusTable(t Table) error {
-	return &Error{
+	return &problem.Error{
 		Kind: ErrTable,
 		Text: "table " + t.String() + " is a Citus distributed, reference or managed table: its rows are written to shards, so the table has no WAL on the coordinator and no event would be published",
 		Fix:  problem.Plain("use an ordinary table on the coordinator as the outbox; Citus converts this one with: select undistribute_table(" + pg.QuoteLiteral(t.Quoted()) + ")"),
@@ -74,7 +74,7 @@ func citusTable(t Table) error {
 }
 
 func hypertable(t Table) error {
-	return &Error{
+	return &problem.Error{
 		Kind: ErrTable,
 		Text: "table " + t.String() + " is a TimescaleDB hypertable: its rows are written to chunks, which are not published",
 		Fix:  problem.Plain("use an ordinary or a partitioned table as the outbox, and keep the hypertable until its events are copied or no longer needed"),

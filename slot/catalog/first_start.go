@@ -50,11 +50,11 @@ func (f FirstStart) End(ctx context.Context, primary *pgx.Conn) error {
 		return nil
 	}
 	cause := pg.Describe(err)
-	failure := &Error{
-		Kind: ErrInUse, SQLState: cause.SQLState, Err: err, // another instance may be removing the note
+	failure := AppendCause(&problem.Error{
+		Kind: ErrInUse, Err: err, // another instance may be removing the note
 		Text: fmt.Sprintf("cannot record in the comment on publication %q that slot %q exists: %s", f.Publication, f.Slot, cause.Text),
-	}
-	if cause.SQLState == pgerrcode.InsufficientPrivilege || cause.SQLState == pgerrcode.ReadOnlySQLTransaction {
+	})
+	if state := pg.SQLState(err); state == pgerrcode.InsufficientPrivilege || state == pgerrcode.ReadOnlySQLTransaction {
 		failure.Kind = ErrPublication
 		failure.Fix = problem.Do("on the primary, as the publication's owner, run: %s", problem.Literal(statement))
 	}

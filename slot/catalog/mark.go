@@ -38,7 +38,7 @@ func (m ParsedMark) Lacks(oid uint32) bool {
 func (p *Published) Unchanged(mark ParsedMark) error {
 	for _, t := range p.Tables {
 		if mark.before == nil || mark.Lacks(t.OID) {
-			return &Error{Kind: ErrPublication, Text: "no relay has checked table " + t.String() + " in publication " + quote(p.Name), Fix: problem.Plain("start the relay, which checks the table automatically")}
+			return &problem.Error{Kind: ErrPublication, Text: "no relay has checked table " + t.String() + " in publication " + quote(p.Name), Fix: problem.Plain("start the relay, which checks the table automatically")}
 		}
 	}
 	return p.changedSince(mark)

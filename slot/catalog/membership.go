@@ -131,7 +131,7 @@ func (p *Publication) checkMembership(ctx context.Context, conn *pgx.Conn, table
 			case p.AllTables: // it has entries only for its EXCEPT clause
 				return p.excepts(ctx, conn, def, e.Rel)
 			case e.HasFilter:
-				return &Error{
+				return &problem.Error{
 					Kind: ErrPublication,
 					Text: fmt.Sprintf("publication %q has a row filter on %s: events that it hides would be lost", p.Name, t.Table),
 					Fix:  problem.Plain(publishAnew(p.Name, t.Table)),

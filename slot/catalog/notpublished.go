@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -20,7 +19,7 @@ type Unpublished struct {
 
 // Lacks names those of the tables that are not published now: they have been dropped or renamed. The catalogue
 // keeps no trace of a table that had the name between two others. Nil: it has them all.
-func (p *Published) Lacks(seen []Unpublished) *Error {
+func (p *Published) Lacks(seen []Unpublished) *problem.Error {
 	var replaced []Table
 	for _, was := range seen {
 		if !slices.ContainsFunc(p.Tables, func(t PublishedTable) bool { return t.OID == was.OID }) && !slices.Contains(replaced, was.Table) &&
@@ -31,23 +30,23 @@ func (p *Published) Lacks(seen []Unpublished) *Error {
 	if replaced == nil {
 		return nil
 	}
-	return &Error{
+	return AppendCause(&problem.Error{
 		Kind: ErrTable, Text: fmt.Sprintf("a table %s was not in publication %q, and was then dropped or renamed", replaced[0], p.Name),
 		Fix: ChangedHint, Err: &ReplacedError{replaced},
-	}
+	})
 }
 
 // notPublished is the error of a table that is not in the publication. A relay that may not read the table cannot fill the gap
 // at once, and newer events would come first. So the hint has the grant, too.
-func notPublished(ctx context.Context, conn *pgx.Conn, p *Publication, def *Definition) *Error {
+func notPublished(ctx context.Context, conn *pgx.Conn, p *Publication, def *Definition) *problem.Error {
 	publication := p.Name
 	fix := "alter publication " + pg.QuoteIdent(publication) + " add table " + def.Quoted()
-	e := &Error{
-		Kind: ErrPublication, Unpublished: &Unpublished{def.Table, def.OID},
+	e := &problem.Error{
+		Kind: ErrPublication, Err: &Cause{Unpublished: &Unpublished{def.Table, def.OID}},
 		Text: fmt.Sprintf("table %s is not in publication %q", def.Table, publication),
 		Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),
 	}
-	if refusal, ok := errors.AsType[*Error](CheckSelected(ctx, conn, def.Table)); ok {
+	if refusal, ok := Definite(CheckSelected(ctx, conn, def.Table)); ok {
 		e.Text += ", and " + refusal.Text
 		e.Fix = refusal.Remedy()
 		return e

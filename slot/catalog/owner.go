@@ -28,7 +28,7 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 		return nil
 	}
 	if len(before.Tables) == 0 && !before.Incomplete && len(tables) > 0 {
-		return &Error{
+		return &problem.Error{
 			Kind: ErrUnfit,
 			Text: fmt.Sprintf("slot %q is for logical messages: using it for table %s would lose those messages", name, tables[0]),
 			Fix:  problem.Do("to publish the messages, use --source message; to publish the table, create a separate slot with %q", walpost.InitSlot),
@@ -46,7 +46,7 @@ func CheckOwner(ctx context.Context, conn *pgx.Conn, name, mark, publication str
 		return nil
 	}
 	list := TableNames(others)
-	return &Error{
+	return &problem.Error{
 		Kind: ErrUnfit,
 		Text: fmt.Sprintf("slot %q is for %s, through publication %q: using it for another outbox would lose those events", name, strings.Join(list, ", "), before.Name),
 		Fix: problem.Do("to publish that outbox, use --publication %s %s", shell.Quote(before.Name), shell.Flags("--table", list)).

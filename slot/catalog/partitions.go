@@ -56,7 +56,7 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 		switch t := tables[p.Root]; {
 		case p.Foreign:
 			detach := "alter table " + p.Parent.Quoted() + " detach partition " + p.Quoted()
-			return &Error{
+			return &problem.Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("partition %s of %s is a foreign table: rows that are written to it never reach the WAL", p.Table, t.Table),
 				Fix: problem.If("it is an archive", "detach it: %s", detach).
@@ -66,7 +66,7 @@ func checkPartitions(ctx context.Context, conn *pgx.Conn, tables tableSet) error
 			}
 		case p.Unlogged:
 			fix := "alter table " + p.Quoted() + " set logged"
-			return &Error{
+			return &problem.Error{
 				Kind: ErrTable,
 				Text: fmt.Sprintf("partition %s of %s is unlogged: rows that are written to it never reach the WAL", p.Table, t.Table),
 				Fix:  problem.SQL(fix).Warn("rows written meanwhile are shown as a gap"),

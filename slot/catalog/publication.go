@@ -168,7 +168,7 @@ select oid, pubinsert, pubupdate, pubdelete, pubtruncate, pubviaroot, puballtabl
   from pg_publication p where pubname = $1`
 
 // CheckPublication says whether the publication publishes every inserted row of
-// the tables. An *Error is a definite answer; other errors mean that there was
+// the tables. A *problem.Error is a definite answer; other errors mean that there was
 // none.
 func CheckPublication(ctx context.Context, conn *pgx.Conn, name string, tables []Table) (*Published, error) {
 	return Coverage{Publication: name, Named: tables}.check(ctx, conn)
@@ -259,7 +259,7 @@ func checkMessagesOnly(ctx context.Context, conn *pgx.Conn, p *Published) error 
 	if err != nil || len(others) == 0 {
 		return err
 	}
-	return &Error{
+	return &problem.Error{
 		Kind: ErrPublication,
 		Text: fmt.Sprintf("publication %q has tables, such as %s, and source message publishes no rows", p.Name, others[0]),
 		Fix:  problem.Plain("if that is the outbox, omit --source message; if not, choose other names with --slot and --publication"),
@@ -286,7 +286,7 @@ func checkColumns(ctx context.Context, conn *pgx.Conn, p *Published, t *Publishe
 	if len(hidden) == 0 {
 		return nil
 	}
-	return &Error{
+	return &problem.Error{
 		Kind: ErrPublication,
 		Text: fmt.Sprintf("publication %q leaves out columns of %s: %s", p.Name, t.Table, strings.Join(hidden, ", ")),
 		Fix:  problem.Plain(publishAnew(p.Name, t.Table) + "; rows written meanwhile are shown as a gap"),

@@ -102,7 +102,7 @@ func TestCheckPublication(t *testing.T) {
 				}
 				continue
 			}
-			e, ok := errors.AsType[*Error](err)
+			e, ok := Definite(err)
 			if !ok || !errors.Is(err, tc.kind) || e.Error() != tc.text || problem.Hint(e) != tc.hint {
 				t.Errorf("%s:\ngot  %s\nwant %s\n     %s", name, slottest.TwoLines(err), tc.text, tc.hint)
 			}

@@ -14,17 +14,17 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// Describe says what a statement on an ordinary connection failed at. Only an
-// *Error is a definite answer; a *pg.Error says that there is none now.
+// Describe says what a statement on an ordinary connection failed at. Only a
+// *problem.Error is a definite answer; a *pg.Error says that there is none now.
 func Describe(doing string, err error) error {
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
 		if pg.IsPluginRefused(err) {
-			return &Error{Kind: ErrServer, Text: doing, SQLState: pe.Code, Err: err, Fix: pg.Describe(err).Remedy()}
+			return AppendCause(&problem.Error{Kind: ErrServer, Text: doing, Err: err, Fix: pg.Describe(err).Remedy()})
 		}
 		if pe.Code == pgerrcode.InsufficientPrivilege {
-			return &Error{Kind: ErrDenied, Text: doing, SQLState: pe.Code, Err: err, Fix: deniedHint}
+			return AppendCause(&problem.Error{Kind: ErrDenied, Text: doing, Err: err, Fix: deniedHint})
 		}
-		return &pg.Error{Text: doing + ": " + err.Error(), Fix: pg.Describe(err).Remedy(), SQLState: pe.Code, Err: err}
+		return &pg.Error{Text: doing + ": " + err.Error(), Fix: pg.Describe(err).Remedy(), Err: err}
 	}
 	d := pg.Describe(err)
 	return &pg.Error{Text: doing + ": " + d.Text, Fix: d.Remedy(), Err: err}
@@ -47,8 +47,8 @@ func quote(s string) string { return strconv.Quote(s) }
 // DescribeOnSlot is Describe for a statement that needs the slot for itself.
 func DescribeOnSlot(name, doing string, err error) error {
 	if pg.SQLState(err) == pgerrcode.ObjectInUse {
-		return &Error{Kind: ErrInUse, Text: "slot " + strconv.Quote(name) + " is in use", SQLState: pgerrcode.ObjectInUse, Err: err,
-			Fix: problem.Plain("stop the program that streams from it")}
+		return AppendCause(&problem.Error{Kind: ErrInUse, Text: "slot " + strconv.Quote(name) + " is in use", Err: err,
+			Fix: problem.Plain("stop the program that streams from it")})
 	}
 	return Describe(doing, err)
 }

@@ -135,7 +135,7 @@ func Moved(ctx context.Context, conn *pgx.Conn, t Table) error {
 	if err != nil || now == (Table{}) {
 		return err
 	}
-	return &Error{
+	return &problem.Error{
 		Kind: ErrTable,
 		Text: t.String() + " is " + now.String() + " now",
 		Fix:  problem.Plain("use the new name for the relay and every command, then restart the relay: --table " + shell.Quote(now.String())),
@@ -146,7 +146,7 @@ func missingTable(ctx context.Context, conn *pgx.Conn, t Table) error {
 	if err := Moved(ctx, conn, t); err != nil {
 		return err
 	}
-	return &Error{
+	return &problem.Error{
 		Kind: ErrTable,
 		Text: "table " + t.String() + " does not exist",
 		Fix:  problem.Do("create it with %q, or name the outbox table with --table; names are case sensitive", walpost.InitCreateTable),
@@ -154,10 +154,10 @@ func missingTable(ctx context.Context, conn *pgx.Conn, t Table) error {
 }
 
 // Check says whether the table can be an outbox: whether its changes reach the
-// WAL, and what fits, if not nil, says of its columns. The error is an *Error.
+// WAL, and what fits, if not nil, says of its columns. The error is a *problem.Error.
 func (d *Definition) Check(fits func(*Definition) error) error {
 	if !d.Persistent {
-		return &Error{
+		return &problem.Error{
 			Kind: ErrTable,
 			Text: "table " + d.String() + " is unlogged or temporary: its changes never reach the WAL",
 			Fix:  problem.Plain("alter table " + d.Quoted() + " set logged"),
@@ -170,7 +170,7 @@ func (d *Definition) Check(fits func(*Definition) error) error {
 	if err == nil {
 		return nil
 	}
-	return &Error{Kind: ErrTable, Text: err.Error(), Fix: problem.RemedyOf(err), Err: err}
+	return AppendCause(&problem.Error{Kind: ErrTable, Text: err.Error(), Fix: problem.RemedyOf(err), Err: err})
 }
 
 // TableNames returns the names of tables as people write them. The result is never nil.

@@ -80,7 +80,7 @@ type Cursor struct {
 const cursorName = "walpost_rows"
 
 // OpenCursor selects and sorts the rows. It closes the connection's other cursors and removes its statement timeout.
-// A faulty selection is reported as an *Error.
+// A faulty selection is reported as a *problem.Error.
 func OpenCursor(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, sel Selection) (*Cursor, error) {
 	c := &Cursor{conn: conn, def: def, sel: sel}
 	if err := c.declare(ctx, false); err != nil {
@@ -203,14 +203,14 @@ func (c *Cursor) explain(err error) error {
 	case errors.Is(err, catalog.ErrTable):
 		return err
 	case state == pgerrcode.InsufficientPrivilege:
-		return &catalog.Error{
-			Kind: catalog.ErrDenied, Text: doing, SQLState: state, Err: err,
+		return catalog.AppendCause(&problem.Error{
+			Kind: catalog.ErrDenied, Text: doing, Err: err,
 			Fix: problem.Plain("grant select on " + c.def.Quoted() + " to " + pg.QuoteIdent(c.conn.Config().User) + "; under row-level security the role needs bypassrls"),
-		}
+		})
 	case state == pgerrcode.ConfigurationLimitExceeded: // temp_file_limit
-		return &catalog.Error{Kind: catalog.ErrServer, Text: doing, SQLState: state, Err: err, Fix: problem.Plain("select fewer rows at a time, or raise temp_file_limit")}
+		return catalog.AppendCause(&problem.Error{Kind: catalog.ErrServer, Text: doing, Err: err, Fix: problem.Plain("select fewer rows at a time, or raise temp_file_limit")})
 	case strings.HasPrefix(state, "42"), strings.HasPrefix(state, "22"):
-		return &catalog.Error{Kind: catalog.ErrTable, Text: doing, SQLState: state, Err: err, Fix: problem.Plain("the table's columns are " + columnNames(c.def))}
+		return catalog.AppendCause(&problem.Error{Kind: catalog.ErrTable, Text: doing, Err: err, Fix: problem.Plain("the table's columns are " + columnNames(c.def))})
 	}
 	return catalog.Describe(doing, err)
 }

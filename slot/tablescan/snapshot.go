@@ -81,7 +81,7 @@ type Snapshot struct {
 
 // OpenSnapshot waits until every transaction that was open before has ended,
 // and takes the snapshot. It needs one free slot, and MakeSlot another one. What
-// is wrong with the server comes back as an *Error.
+// is wrong with the server comes back as a *problem.Error.
 func OpenSnapshot(ctx context.Context, opt SnapshotOptions) (*Snapshot, error) {
 	if err := slot.CheckName(opt.Slot); err != nil {
 		return nil, err
@@ -195,7 +195,7 @@ func (s *Snapshot) open(ctx context.Context) error {
 	if now, err := s.files(ctx); err != nil {
 		return err
 	} else if now != files {
-		return &catalog.Error{Kind: catalog.ErrInUse, Text: "a table was rewritten while the snapshot was taken", Fix: problem.Plain("no action is needed: the relay takes a new snapshot")}
+		return &problem.Error{Kind: catalog.ErrInUse, Text: "a table was rewritten while the snapshot was taken", Fix: problem.Plain("no action is needed: the relay takes a new snapshot")}
 	}
 	if err := s.conn.QueryRow(ctx, "select now()").Scan(&s.taken); err != nil {
 		return catalog.Describe("take a snapshot", err)
@@ -224,7 +224,7 @@ func (s *Snapshot) lock(ctx context.Context) error {
 		return catalog.Describe("take a snapshot", err)
 	}
 	if !ours {
-		e := &catalog.Error{Kind: catalog.ErrInUse, Text: "another instance is taking the snapshot for slot " + strconv.Quote(s.opt.Slot), Fix: problem.Plain("no action is needed: this instance waits for the snapshot to finish")}
+		e := &problem.Error{Kind: catalog.ErrInUse, Text: "another instance is taking the snapshot for slot " + strconv.Quote(s.opt.Slot), Fix: problem.Plain("no action is needed: this instance waits for the snapshot to finish")}
 		if who, hint := pg.Holder(ctx, s.conn, pg.SnapshotLock+s.opt.Slot); who != "" { // it may be none of ours
 			e.Text = e.Text + ": " + who
 			e.Fix = problem.Plain(hint)
@@ -236,10 +236,10 @@ func (s *Snapshot) lock(ctx context.Context) error {
 		return err
 	}
 	if info.Exists && !s.opt.Existing {
-		return &catalog.Error{Kind: catalog.ErrInUse, Text: "slot " + strconv.Quote(s.opt.Slot) + " was created by another instance", Fix: problem.Plain("no action is needed: this instance waits for the slot")}
+		return &problem.Error{Kind: catalog.ErrInUse, Text: "slot " + strconv.Quote(s.opt.Slot) + " was created by another instance", Fix: problem.Plain("no action is needed: this instance waits for the slot")}
 	}
 	if info.Exists && info.Active {
-		return &catalog.Error{Kind: catalog.ErrInUse, Text: "slot " + strconv.Quote(s.opt.Slot) + " is in use", Fix: problem.Plain("no action is needed: this instance waits for the slot")}
+		return &problem.Error{Kind: catalog.ErrInUse, Text: "slot " + strconv.Quote(s.opt.Slot) + " is in use", Fix: problem.Plain("no action is needed: this instance waits for the slot")}
 	}
 	s.standby = info.InRecovery
 	if info.ConfirmedFlushLSN != nil {
@@ -297,10 +297,10 @@ func (s *Snapshot) selected(ctx context.Context, def *catalog.Definition, each f
 	}
 	_, err := reader.Close()
 	if long, ok := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); ok {
-		return &catalog.Error{
+		return catalog.AppendCause(&problem.Error{
 			Kind: catalog.ErrTable, Err: err, Text: fmt.Sprintf("a row of %s has %d bytes, which exceeds the event size limit", def, long.ActualBodyLen),
 			Fix: problem.Plain("raise relay.max_event_bytes"),
-		}
+		})
 	}
 	if err != nil {
 		return catalog.Describe("read "+def.String(), err)
@@ -320,10 +320,10 @@ func (s *Snapshot) MakeSlot(ctx context.Context) error {
 	statement := "select pg_copy_logical_replication_slot(" + pg.QuoteLiteral(s.temporary) + ", " + pg.QuoteLiteral(s.opt.Slot) + ", false)"
 	if _, err := s.repl.Exec(ctx, statement).ReadAll(); err != nil {
 		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == pgerrcode.DuplicateObject {
-			return &catalog.Error{
-				Kind: catalog.ErrInUse, Text: doing, SQLState: e.Code, Err: err,
+			return catalog.AppendCause(&problem.Error{
+				Kind: catalog.ErrInUse, Text: doing, Err: err,
 				Fix: problem.Plain("no action is needed: another instance created the slot, and this instance waits for it"),
-			}
+			})
 		}
 		return slot.DescribeCreation(ctx, s.conn, slot.CreateOptions{Name: s.opt.Slot, Wait: s.opt.Wait}, err)
 	}

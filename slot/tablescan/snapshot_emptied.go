@@ -29,7 +29,7 @@ select a.xmin::text, case when a.atthasmissing then (a.attmissingval::text::text
 // findEmptied reports the rows that are older than a column and have only what ADD COLUMN gave them: NULL, or its
 // default. If the column was dropped and added again, that is not what the application wrote. An update hides a row's
 // age, so all rows with that value count then. found is nil if there are none, and condition selects them.
-func (r rowSet) findEmptied(ctx context.Context, column string) (found *catalog.Error, condition string, err error) {
+func (r rowSet) findEmptied(ctx context.Context, column string) (found *problem.Error, condition string, err error) {
 	var added string
 	var given *string
 	var replaces bool
@@ -57,21 +57,21 @@ func (r rowSet) findEmptied(ctx context.Context, column string) (found *catalog.
 }
 
 // emptiedError tells of such rows of the payload's column. The caller adds to the hint what comes after the update.
-func emptiedError(n int64, def *catalog.Definition, column string, replaces bool) *catalog.Error {
+func emptiedError(n int64, def *catalog.Definition, column string, replaces bool) *problem.Error {
 	are := "are"
 	hint := "update these rows with their payloads, or with NULL where that is meant (disable the trigger walpost_append_only for that time)"
 	if replaces {
 		are = "may be"
 		hint += fmt.Sprintf(", and if some keep their value, confirm that with: comment on column %s.%s is '%s'", def, pg.QuoteIdent(column), filledComment)
 	}
-	return &catalog.Error{
+	return &problem.Error{
 		Kind: catalog.ErrTable, Fix: problem.Plain(hint),
 		Text: fmt.Sprintf("%d rows of %s %s older than its column %s, and have no value of their own in it: they would be tombstones, or have the column's default", n, def, are, column),
 	}
 }
 
 // PassEmptied leaves rows out of Rows that have lost their payloads with a dropped column, and tells of them; nil: there are none.
-func (s *Snapshot) PassEmptied(ctx context.Context, def *catalog.Definition, column string) (*catalog.Error, error) {
+func (s *Snapshot) PassEmptied(ctx context.Context, def *catalog.Definition, column string) (*problem.Error, error) {
 	found, condition, err := s.filtered(def).findEmptied(ctx, column)
 	if err != nil {
 		return nil, s.refused(def, err)

@@ -191,7 +191,7 @@ func (p *Pass) Rows(ctx context.Context, def *catalog.Definition, each func(row 
 		return nil
 	})
 	if err == nil && p.resumed && *unread != (tally{}) {
-		return &catalog.Error{
+		return &problem.Error{
 			Kind: catalog.ErrInUse, Text: "the order of " + def.String() + " changed while the snapshot resumed",
 			Fix: problem.Plain("no action is needed: the relay takes a new snapshot"),
 		}

@@ -2,7 +2,6 @@ package tablescan
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,12 +26,12 @@ const readingSettings = "set idle_in_transaction_session_timeout = 0; set row_se
 func (s *Snapshot) refused(def *catalog.Definition, err error) error {
 	state := pg.SQLState(err)
 	if s.opt.Order != "" && state != pgerrcode.InsufficientPrivilege && strings.HasPrefix(state, "42") {
-		return &catalog.Error{
-			Kind: catalog.ErrTable, SQLState: state, Err: err, Text: "the rows of " + def.String() + " cannot be ordered by " + s.opt.Order,
+		return catalog.AppendCause(&problem.Error{
+			Kind: catalog.ErrTable, Err: err, Text: "the rows of " + def.String() + " cannot be ordered by " + s.opt.Order,
 			Fix: problem.Plain("name a column of the table, or an expression, in postgres.snapshot_order"),
-		}
+		})
 	}
-	e, ok := errors.AsType[*catalog.Error](err)
+	e, ok := catalog.Definite(err)
 	if !ok || e.Kind != catalog.ErrDenied {
 		return err
 	}

@@ -456,7 +456,7 @@ func TestSnapshotRefused(t *testing.T) {
 	refused := func(change func(*SnapshotOptions), kind error, text, hint string) {
 		t.Helper()
 		_, err := snapshotOf(t, dsn, change, "out")
-		e, ok := errors.AsType[*catalog.Error](err)
+		e, ok := catalog.Definite(err)
 		if !ok || !errors.Is(err, kind) || !strings.Contains(e.Error(), text) || !strings.Contains(problem.Hint(e), hint) {
 			t.Errorf("got  %s\nwant %s: %s, %s", slottest.TwoLines(err), kind, text, hint)
 		}

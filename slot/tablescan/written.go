@@ -30,7 +30,7 @@ func WrittenAt(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, col
 	case k.tracked:
 		return "pg_xact_commit_timestamp(xmin)", nil
 	}
-	return "", &catalog.Error{
+	return "", &problem.Error{
 		Kind: catalog.ErrTable, Text: "cannot determine when the rows of " + def.String() + " were written",
 		Fix: problem.Plain("name a column of type timestamptz with --time-column; the table has " + columnNames(def)),
 	}
@@ -54,7 +54,7 @@ func WrittenIn(ctx context.Context, conn *pgx.Conn, def *catalog.Definition, col
 	if err != nil && !errors.Is(err, catalog.ErrTable) {
 		return "", err
 	}
-	return "", &catalog.Error{
+	return "", &problem.Error{
 		Kind: catalog.ErrTable, Text: "no column records when the rows of " + def.String() + " were written",
 		Fix: problem.Plain("name a timestamp column in retention.time_column; the table has " + columnNames(def)),
 	}

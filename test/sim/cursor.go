@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg/streaming"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/internal/relay/poll"
@@ -132,7 +133,7 @@ func (i *instance) openCursor(ctx context.Context, begin slot.Begin, _ *catalog.
 	s.renewed.Store(new(time.Now()))
 	err := s.conn.do(ctx, "take the lease", func() error {
 		if c.owner != i && time.Now().Before(c.leaseUntil) {
-			return &catalog.Error{Kind: catalog.ErrInUse, Text: c.owner.name + " has the lease"}
+			return &problem.Error{Kind: catalog.ErrInUse, Text: c.owner.name + " has the lease"}
 		}
 		c.epoch++
 		c.owner, c.session, c.leaseUntil, s.epoch = i, s, time.Now().Add(poll.DefaultLease), c.epoch
@@ -174,7 +175,7 @@ func (i *instance) openCursor(ctx context.Context, begin slot.Begin, _ *catalog.
 func (s *pollSession) ours() error {
 	switch c := s.pg.cursor; {
 	case c.epoch != s.epoch:
-		return &catalog.Error{Kind: catalog.ErrInUse, Text: c.owner.name + " has the lease"}
+		return &problem.Error{Kind: catalog.ErrInUse, Text: c.owner.name + " has the lease"}
 	case c.session != s:
 		return errReset
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
 )
@@ -231,10 +232,10 @@ func (pg *postgres) refused() error {
 		return &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 	}
 	if pg.gone != nil {
-		return &catalog.Error{Kind: pg.gone, Text: pg.gone.Error()}
+		return &problem.Error{Kind: pg.gone, Text: pg.gone.Error()}
 	}
 	if pg.active != nil {
-		return &catalog.Error{Kind: catalog.ErrInUse, Text: "slot is active for " + pg.active.who.name}
+		return &problem.Error{Kind: catalog.ErrInUse, Text: "slot is active for " + pg.active.who.name}
 	}
 	return nil
 }
@@ -263,10 +264,10 @@ func (pg *postgres) open(who *instance, begin slot.Begin) (*session, error) {
 		return nil, err
 	}
 	if pg.isTableRead() {
-		return nil, &catalog.Error{Kind: catalog.ErrInUse, Text: pg.reading.name + " reads the table"}
+		return nil, &problem.Error{Kind: catalog.ErrInUse, Text: pg.reading.name + " reads the table"}
 	}
 	if pg.confirmed > found.Slot {
-		return nil, &catalog.Error{Kind: catalog.ErrInUse, Text: "the slot moved while it was taken"}
+		return nil, &problem.Error{Kind: catalog.ErrInUse, Text: "the slot moved while it was taken"}
 	}
 	if start > pg.end {
 		pg.world.fail("R6", "%s asks for %v, the WAL ends at %v", who.name, start, pg.end)

@@ -68,7 +68,7 @@ func (i *instance) initial(ctx context.Context) (relay.Initial, error) {
 	}
 	if s.start > 0 {
 		s.Close(ctx)
-		return nil, &catalog.Error{Kind: catalog.ErrInUse, Text: "the slot was created by another instance"}
+		return nil, &problem.Error{Kind: catalog.ErrInUse, Text: "the slot was created by another instance"}
 	}
 	s.start = s.history.LSN
 	return s, nil
@@ -80,7 +80,7 @@ func (i *instance) takeSnapshot(ctx context.Context, since pglogrepl.LSN) (*snap
 	s := &snapshot{conn: pg.connect(i), since: since}
 	err := s.conn.do(ctx, "take a snapshot", func() error {
 		if pg.active != nil || pg.isTableRead() {
-			return &catalog.Error{Kind: catalog.ErrInUse, Text: "the slot is in use, or another instance reads the table"}
+			return &problem.Error{Kind: catalog.ErrInUse, Text: "the slot is in use, or another instance reads the table"}
 		}
 		if ctx.Err() != nil { // the caller has given up
 			return ctx.Err()

@@ -236,7 +236,7 @@ func (r *recovering) warnOfCapacity(ctx context.Context) {
 	if !r.info.Exists {
 		needed++
 	}
-	if e, ok := errors.AsType[*catalog.Error](slot.CheckFree(ctx, r.SlotConn, needed)); ok {
+	if e, ok := catalog.Definite(slot.CheckFree(ctx, r.SlotConn, needed)); ok {
 		r.Warn("the relay briefly needs a second slot to read the table; without it, newer events are published before those of the gap: "+e.Text, e.Remedy().Then("do that before the relay starts"))
 	}
 }

@@ -147,12 +147,12 @@ func ensurePublication(ctx context.Context, conn *pgx.Conn, opt Options, found S
 	})
 	if err != nil {
 		d := pg.Describe(err)
-		if d.SQLState == pgerrcode.DuplicateObject || d.SQLState == pgerrcode.UniqueViolation {
+		if pg.SQLState(d) == pgerrcode.DuplicateObject || pg.SQLState(d) == pgerrcode.UniqueViolation {
 			// Another instance did it at this moment: look again.
 			return &problem.Error{Kind: catalog.ErrInUse, Text: "cannot set up publication " + opt.Spec.PublicationName + ": " + d.Text, Err: err}
 		}
 		kind := catalog.ErrServer
-		if d.SQLState == pgerrcode.InsufficientPrivilege {
+		if pg.SQLState(d) == pgerrcode.InsufficientPrivilege {
 			kind = catalog.ErrDenied
 		}
 		return &problem.Error{

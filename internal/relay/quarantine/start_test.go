@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
@@ -105,7 +106,7 @@ func TestFoundAsItWasPublished(t *testing.T) {
 func TestRowThatCannotBeMadeStopsNoSession(t *testing.T) {
 	t.Parallel()
 	in := &checkpoint.InQuarantine{Releasing: []checkpoint.Quarantined{{ID: 1, Topic: "t", Key: []byte("a"), Row: true}}}
-	for _, why := range []*pg.Error{{Text: "permission denied", SQLState: "42501"}, {Text: "the server is starting", SQLState: "57P03"}} {
+	for _, why := range []*pg.Error{{Text: "permission denied", Err: &pgconn.PgError{Code: "42501"}}, {Text: "the server is starting", Err: &pgconn.PgError{Code: "57P03"}}} {
 		var store forgotten
 		q := newKeeper(t)
 		q.opt.Store = &store

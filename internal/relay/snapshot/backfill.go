@@ -124,7 +124,7 @@ type missing struct {
 	refused    tables.Set
 	beyond     tables.Beyond
 	cfg        *config.Config
-	emptied    map[*catalog.Definition]*catalog.Error // what Rows has left out, for each table
+	emptied    map[*catalog.Definition]*problem.Error // what Rows has left out, for each table
 }
 
 func (m *missing) Tables() []*catalog.Definition { return m.tables }
@@ -143,7 +143,7 @@ func (m *missing) Rows(ctx context.Context, def *catalog.Definition, each func(r
 
 // Emptied implements backfill.Rows.
 func (m *missing) Emptied(selected backfill.Selection) *problem.Error {
-	var emptied []*catalog.Error
+	var emptied []*problem.Error
 	for _, def := range m.tables {
 		if e := m.emptied[def]; e != nil && selected.HasTable(def) {
 			emptied = append(emptied, e)

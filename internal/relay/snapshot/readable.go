@@ -46,7 +46,7 @@ func (r outboxSource) resolve(ctx context.Context, conn *pgx.Conn, selected back
 	if m.beyond, err = r.Outbox.Beyond(ctx, conn); err != nil {
 		return nil, err
 	}
-	m.emptied = make(map[*catalog.Definition]*catalog.Error)
+	m.emptied = make(map[*catalog.Definition]*problem.Error)
 	m.refused = set.In(tables.Unfit, tables.Refused)
 	refuse := func(def *catalog.Definition, text, hint string) {
 		m.refused = append(m.refused, tables.Table{Name: def.PublishedAs(), Definition: def, State: tables.Refused, Problem: problem.New(text, hint)})

@@ -25,7 +25,7 @@ func sampleDoubts() map[string]*problem.Error {
 	m := &missing{
 		tables:  []*catalog.Definition{outbox},
 		refused: tables.Set{{Name: outbox.Table, Problem: problem.New("permission denied", "grant usage; grant select")}},
-		emptied: map[*catalog.Definition]*catalog.Error{outbox: {Text: "3 rows have no payload", Fix: problem.Plain("update these rows")}},
+		emptied: map[*catalog.Definition]*problem.Error{outbox: {Text: "3 rows have no payload", Fix: problem.Plain("update these rows")}},
 	}
 	return map[string]*problem.Error{
 		"table_refused": m.Refused(backfill.Selection{}),
