@@ -16,6 +16,9 @@ import (
 
 // WithExitCode gives an error that has no exit code the code of its cause. Run applies it to a command's result.
 func WithExitCode(err error) error {
+	if checkpoint.IsOutdated(err) {
+		return outdatedError(err)
+	}
 	if err == nil || problem.Code(err) != 0 {
 		return err
 	}

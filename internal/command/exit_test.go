@@ -3,6 +3,7 @@ package command
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgerrcode"
@@ -41,6 +42,22 @@ func TestExitCodes(t *testing.T) {
 	} {
 		if got := cli.ExitCode(WithExitCode(c.err)); got != c.want {
 			t.Errorf("%s: exit code %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestOutdatedTablesNameTheMigration(t *testing.T) {
+	t.Parallel()
+	cause := fmt.Errorf("%w: %w", checkpoint.ErrNoStore, pg.Describe(&pgconn.PgError{Code: pgerrcode.UndefinedColumn, Message: "column scope does not exist"}))
+	for name, err := range map[string]error{
+		"plain":    cause,
+		"optional": OptionalStore(cause),
+		"required": RequireStore(cause, problem.Plain("create the table")),
+	} {
+		err = WithExitCode(err)
+		if !strings.HasPrefix(err.Error(), "walpost's tables are outdated: PostgreSQL: column scope") ||
+			problem.RemedyOf(err) != checkpoint.OutdatedHint || cli.ExitCode(err) != cli.Usage {
+			t.Errorf("%s: %v; hint %q; exit code %d", name, err, problem.Hint(err), cli.ExitCode(err))
 		}
 	}
 }

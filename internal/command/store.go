@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -21,12 +22,20 @@ import (
 // missing, and describes any other failure.
 func OptionalStore(err error) error {
 	if checkpoint.IsOutdated(err) { // they may have gaps and quarantined events
-		return RequireStore(err, checkpoint.OutdatedHint)
+		return outdatedError(err)
 	}
 	if err == nil || errors.Is(err, checkpoint.ErrNoStore) {
 		return nil
 	}
 	return pg.Describe(err)
+}
+
+// outdatedError words an error for which checkpoint.IsOutdated holds. It keeps an exit code that the command has set.
+func outdatedError(err error) error {
+	return &problem.Error{
+		Code: cmp.Or(problem.Code(err), cli.Usage), Err: err,
+		Text: "walpost's tables are outdated: " + pg.Describe(err).Text, Fix: checkpoint.OutdatedHint,
+	}
 }
 
 // DescribeUnlessNoStore takes the error of a query on tables that the command requires. It leaves ErrNoStore to
