@@ -28,6 +28,8 @@ type Operation struct {
 	Reason string
 	// GivesUp marks an operation that cannot be undone. It is refused if it cannot be logged.
 	GivesUp bool
+	// OnlyPlan makes Operate print the plan and do nothing else, for --plan.
+	OnlyPlan bool
 	// Run is the name of an earlier run that this one resumes. A new run gets a random name.
 	Run string
 }
@@ -63,6 +65,9 @@ func (a *App) PrintSteps(plan []string) error {
 // Operate logs and prints the plan, calls do with the run's name, and logs and prints the outcome. SIGINT and SIGTERM
 // cancel the context of do.
 func (s *Session) Operate(ctx context.Context, op Operation, do func(ctx context.Context, run string) (outcome string, err error)) error {
+	if op.OnlyPlan {
+		return s.PrintSteps(op.Plan)
+	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	hint := problem.Do("%q creates walpost.operator_log; %q grants the privileges", walpost.Init, walpost.InitGrantRelay)

@@ -189,13 +189,10 @@ func forgetTopic(ctx context.Context, s *command.Session, f Options) error {
 			problem.Do("%q shows the topic for which rows are kept; use the same --admin-listen for both commands", walpost.CleanupPlan).
 				Or("To retire a topic that stays in Kafka, pass a --topics-allow that excludes it"))
 	}
-	op := command.Operation{Reason: f.Reason, GivesUp: true, Plan: []string{
+	op := command.Operation{Reason: f.Reason, GivesUp: true, OnlyPlan: f.Plan, Plan: []string{
 		"forget that topic " + f.Forget + " had records: cleanup then deletes its rows, which may be the last copy of its events",
 		"keep the events that wait for the topic in quarantine",
 	}}
-	if f.Plan {
-		return s.PrintSteps(op.Plan)
-	}
 	return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
 		if err := retention.ForgetTopic(ctx, s.Conn, slot, f.Forget); err != nil {
 			return "", pg.Describe(err)

@@ -34,10 +34,7 @@ func (r *recovering) confirm(ctx context.Context) error {
 		}
 		plan = append(plan, fmt.Sprintf("close gap %d, which is backfilled, on the confirmation that none of its rows was deleted", g.ID))
 	}
-	if r.flags.Plan {
-		return r.PrintSteps(plan)
-	}
-	return r.Operate(ctx, command.Operation{Plan: plan, Reason: r.flags.Confirm, GivesUp: true}, func(ctx context.Context, _ string) (string, error) {
+	return r.Operate(ctx, command.Operation{Plan: plan, Reason: r.flags.Confirm, GivesUp: true, OnlyPlan: r.flags.Plan}, func(ctx context.Context, _ string) (string, error) {
 		for _, g := range r.gaps {
 			switch closed, err := checkpoint.ConfirmGap(ctx, r.Conn, g, r.flags.Confirm); {
 			case err != nil:

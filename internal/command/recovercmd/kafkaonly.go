@@ -3,6 +3,7 @@ package recovercmd
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -67,10 +68,7 @@ func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, pl
 	case sum.Events == 0 && (reason == "" || uncompared == ""):
 		return s.Say("no event is known to be in Kafka only")
 	case reason != "":
-		op := command.Operation{Reason: reason, Plan: []string{fmt.Sprintf("mark %d events that exist only in Kafka as resolved", sum.Events)}}
-		if plan {
-			return s.PrintSteps(op.Plan)
-		}
+		op := command.Operation{Reason: reason, OnlyPlan: plan, Plan: []string{fmt.Sprintf("mark %d events that exist only in Kafka as resolved", sum.Events)}}
 		return s.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
 			if err := checkpoint.CloseKafkaOnly(ctx, s.Conn, s.Config.Postgres.Slot, reason); err != nil {
 				return "", pg.Describe(err)
@@ -84,8 +82,8 @@ func kafkaOnlyInShare(ctx context.Context, s *command.Session, reason string, pl
 // warnOfNoFence warns that the list can be incomplete. Without a fence each relay has its own producer id, and a
 // restored checkpoint lacks the newer ones.
 func warnOfNoFence(ctx context.Context, s *command.Session) error {
-	saved, err := checkpoint.Read(ctx, s.Conn, s.Config.Postgres.Slot)
-	if err := command.OptionalStore(err); err != nil || saved == nil {
+	saved, err := s.Checkpoint(ctx)
+	if err != nil || saved == nil {
 		return err
 	}
 	why := client.WhyNoFence(!s.Config.Kafka.Fence, saved.KafkaCluster)
@@ -126,10 +124,7 @@ func compareKafkaOnly(ctx context.Context, s *command.Session) ([]checkpoint.Kaf
 	if err != nil || !certain {
 		return list, err
 	}
-	there := []string{}
-	for id := range known {
-		there = append(there, id)
-	}
+	there := slices.AppendSeq([]string{}, maps.Keys(known))
 	if err := checkpoint.ComparedKafkaOnly(ctx, s.Conn, s.Config.Postgres.Slot, there); err != nil {
 		return nil, err
 	}

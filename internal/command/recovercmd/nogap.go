@@ -29,11 +29,7 @@ func (r *recovering) noGap(ctx context.Context) error {
 	} else if answer != "" {
 		return r.Say(answer)
 	}
-	selected, err := r.Outbox.Select(ctx, r.Conn)
-	if err == nil {
-		_, err = catalog.CheckPublication(ctx, r.SlotConn, r.Config.Postgres.Publication, selected.Tables)
-	}
-	if err != nil { // events may be missing soon
+	if _, err := catalog.CheckPublication(ctx, r.SlotConn, r.Config.Postgres.Publication, r.tables); err != nil { // events may be missing soon
 		return err
 	}
 	live := status.FetchLive(ctx, r.Config.Admin.Listen, r.info)

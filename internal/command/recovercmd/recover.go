@@ -184,20 +184,15 @@ func (r *recovering) refuseNewSlot(ctx context.Context) error {
 	if err := r.ForgottenSource(ctx); err != nil {
 		return err
 	}
-	selected, err := r.Outbox.Select(ctx, r.Conn)
-	if err != nil {
-		return err
-	}
-	return setup.CheckKnown(ctx, r.Conn, name, selected.Tables)
+	return setup.CheckKnown(ctx, r.Conn, name, r.tables)
 }
 
 // warnOfDeleting warns if the application deletes its outbox rows. That is only advice, so a failed query is ignored.
 func (r *recovering) warnOfDeleting(ctx context.Context) {
-	selected, err := r.Outbox.Select(ctx, r.Conn)
-	if err != nil || len(selected.Tables) == 0 {
+	if len(r.tables) == 0 {
 		return
 	}
-	if names, _ := verify.DeletingTables(ctx, r.Conn, r.Config.Postgres.Slot, selected.Tables); len(names) > 0 {
+	if names, _ := verify.DeletingTables(ctx, r.Conn, r.Config.Postgres.Slot, r.tables); len(names) > 0 {
 		r.Warn(command.LostSlotText(names), problem.Do("stop deleting rows in the application, and let retention.published delete them once they are in Kafka"))
 	}
 }

@@ -27,10 +27,7 @@ func (r *slotRun) drainCursor(ctx context.Context, wait time.Duration, plan bool
 	if err := source.CheckCursor(ctx, r.Conn, r.Config); err != nil {
 		return err
 	}
-	op := command.Operation{Plan: []string{"publish every committed event, with a relay in this process if none is running"}}
-	if plan {
-		return r.PrintSteps(op.Plan)
-	}
+	op := command.Operation{OnlyPlan: plan, Plan: []string{"publish every committed event, with a relay in this process if none is running"}}
 	began := words.Stamp(time.Now())
 	return r.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {
 		outcome, _, err := r.WithRelay(ctx, func(ctx context.Context) (string, error) {
@@ -80,7 +77,7 @@ func (r *slotRun) dropCursor(ctx context.Context) error {
 				walpost.Status),
 		}
 	}
-	op := command.Operation{Reason: r.flags.Reason, GivesUp: rows > 0, Plan: append([]string{fmt.Sprintf("drop cursor %q", name)}, leaving(int(q.Events))...)}
+	op := command.Operation{Reason: r.flags.Reason, GivesUp: rows > 0, OnlyPlan: r.flags.Plan, Plan: append([]string{fmt.Sprintf("drop cursor %q", name)}, leaving(int(q.Events))...)}
 	if rows > 0 {
 		given := words.Plural(rows, "event") + " of " + cursor.Outbox
 		if err := r.refuse(given); err != nil {
@@ -88,10 +85,7 @@ func (r *slotRun) dropCursor(ctx context.Context) error {
 		}
 		op.Plan = append(op.Plan, "give up "+given)
 	}
-	if r.flags.Plan {
-		return r.PrintSteps(op.Plan)
-	}
-	if err := command.RequireReason(r.flags.Reason, false); err != nil {
+	if err := command.RequireReason(r.flags.Reason, r.flags.Plan); err != nil {
 		return err
 	}
 	return r.Operate(ctx, op, func(ctx context.Context, _ string) (string, error) {

@@ -236,12 +236,8 @@ func (r *slotRun) publicationSince(ctx context.Context, publication *catalog.Pub
 
 // peek counts what the slot would send of the commits from a position on.
 func (r *slotRun) peek(ctx context.Context, from pglogrepl.LSN) (list []slot.Changes, counted bool, err error) {
-	list, counted, err = slot.PeekChanges(ctx, r.SlotConn, slot.ChangesOptions{
+	return slot.PeekChanges(ctx, r.SlotConn, slot.ChangesOptions{
 		Slot: r.info.Name, Publication: r.Config.Postgres.Publication, From: from, To: r.to, Wait: r.flags.Wait,
 		Updates: r.Outbox.Updates, Messages: r.Outbox.Messages,
 	})
-	if err != nil {
-		return nil, false, err
-	}
-	return list, counted, nil
 }

@@ -372,10 +372,8 @@ func (r *slotRun) skip(ctx context.Context, op command.Operation, given, reason,
 			r.skipped.Reason, r.skipped.Detail = reason, detail+" past "+given
 		}
 	}
-	if r.flags.Plan {
-		return r.PrintSteps(op.Plan)
-	}
-	if err := command.RequireReason(r.flags.Reason, given == "" || r.skipped.Open); err != nil {
+	op.OnlyPlan = r.flags.Plan
+	if err := command.RequireReason(r.flags.Reason, op.OnlyPlan || given == "" || r.skipped.Open); err != nil {
 		return err
 	}
 	return r.Operate(ctx, op, func(ctx context.Context, _ string) (outcome string, err error) {
