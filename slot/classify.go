@@ -147,10 +147,7 @@ func OnlyPrinted(info *Info) *problem.Error {
 	if !info.Active || info.ActivePID == nil || !strings.HasPrefix(info.HolderApplication, Printer) {
 		return nil
 	}
-	at := info.HolderAddress
-	if at == "" {
-		at = "the PostgreSQL host"
-	}
+	at := cmp.Or(info.HolderAddress, "the PostgreSQL host")
 	return &problem.Error{
 		Kind: ErrOnlyPrinted, Err: &catalog.Cause{SQLState: pgerrcode.ObjectInUse},
 		Text: fmt.Sprintf("nothing is published to Kafka: a relay with --sink stdout is using slot %q and only prints the events (client on %s, PID %d in PostgreSQL)", info.Name, at, *info.ActivePID),

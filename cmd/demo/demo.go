@@ -14,6 +14,7 @@ import (
 
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/logging"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/base/smallfile"
 	"github.com/walpost/walpost/internal/command/demo"
 	"github.com/walpost/walpost/internal/config"
@@ -215,15 +216,8 @@ func (d *demonstration) check(ctx context.Context, instance *wire.Instance, stop
 }
 
 func (d *demonstration) progress(ctx context.Context, instance *wire.Instance) {
-	tick := time.NewTicker(2 * time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			d.say("%d of %d committed, %d delivered", d.service.Counts().Events, d.opt.events, instance.Snapshot().EventsPublished)
-		}
+	for retry.Wait(ctx, 2*time.Second) == nil {
+		d.say("%d of %d committed, %d delivered", d.service.Counts().Events, d.opt.events, instance.Snapshot().EventsPublished)
 	}
 }
 
@@ -238,8 +232,6 @@ func (d *demonstration) confirmed(ctx context.Context, instance *wire.Instance) 
 		if err != nil {
 			return err
 		}
-		tick := time.NewTicker(20 * time.Millisecond)
-		defer tick.Stop()
 		last, moved := "", time.Now()
 		for {
 			over, at, err := look()
@@ -254,10 +246,8 @@ func (d *demonstration) confirmed(ctx context.Context, instance *wire.Instance) 
 				s := instance.Snapshot()
 				return withHint(fmt.Errorf("the relay is stalled at %s, before the last commit: %s %s", at, s.State, s.Detail), s.Hint.String())
 			}
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				return context.Cause(ctx)
+			if err := retry.Wait(ctx, 20*time.Millisecond); err != nil {
+				return err
 			}
 		}
 	})

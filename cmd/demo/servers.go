@@ -16,6 +16,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/command/demo"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/testkit/kafkaserver"
@@ -214,16 +215,8 @@ func (d *demonstration) withPostgres(ctx context.Context, f func(*pgx.Conn) erro
 func eventually(ctx context.Context, f func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
 	for {
-		err := f()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if err := f(); err == nil || retry.Wait(ctx, 100*time.Millisecond) != nil {
 			return err
 		}
 	}

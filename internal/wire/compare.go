@@ -114,12 +114,14 @@ const (
 	aroundSaved = 2 * time.Minute
 )
 
-// lackingFunc is nil where nothing is delivered, or where events cannot be found in Kafka.
+// lackingFunc returns relay.Options.CountMissing, which is nil where nothing is delivered, or where events cannot be found in Kafka.
 func (w *wiring) lackingFunc() func(context.Context, time.Time, string) (int64, error) {
 	if w.confirmsNothing() || w.outbox.NoID {
 		return nil
 	}
-	return w.lacking
+	return func(ctx context.Context, since time.Time, before string) (int64, error) {
+		return w.countMissing(ctx, since, before, nil)
+	}
 }
 
 // keepRows implements relay.Options.KeepRows.
@@ -134,11 +136,6 @@ func (w *wiring) keepRows(ctx context.Context) (release func(), err error) {
 		return nil, pg.Describe(err)
 	}
 	return release, nil
-}
-
-// lacking implements relay.Options.CountMissing.
-func (w *wiring) lacking(ctx context.Context, since time.Time, before string) (missing int64, err error) {
-	return w.countMissing(ctx, since, before, nil)
 }
 
 // lackingOfPartitionFunc returns relay.Options.CountMissingIn, which is nil where nothing is delivered.

@@ -49,11 +49,8 @@ func querySnapshot(ctx context.Context, conn *pgx.Conn, f *diagnose.Facts) (err 
 		f.Older = true
 	}
 	c, err := checkpoint.Read(ctx, conn, f.Slot.Name)
-	if errors.Is(err, checkpoint.ErrNoStore) {
-		return nil
-	}
 	if c == nil {
-		return err
+		return checkpoint.IgnoreNoStore(err)
 	}
 	if p := stored.ParseSnapshotProgress(c.SnapshotProgress); p != nil {
 		f.SnapshotDone = &diagnose.SnapshotProgress{Rows: p.Rows, Total: p.Total}

@@ -176,8 +176,7 @@ func failed(doing string, err error) error {
 	}
 	cause, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
-		described := pg.Describe(err)
-		return &pg.Error{Text: doing + ": " + described.Text, Fix: described.Remedy(), Err: err}
+		return catalog.Describe(doing, err)
 	}
 	e := &problem.Error{Kind: catalog.ErrServer, Text: doing + ": " + err.Error(), Err: err, Fix: problem.Plain(cause.Hint)}
 	switch cause.Code {
