@@ -18,10 +18,7 @@ import (
 // repeatMessage produces every record again, lets two consumer instances of one
 // name read everything at once, and a third from the beginning.
 func repeatMessage(ctx context.Context, a *arena, r *Report) error {
-	if err := a.startRelay(); err != nil {
-		return err
-	}
-	if err := a.writeAndArrive(ctx, a.opt.Events); err != nil {
+	if err := a.warmUp(ctx, a.opt.Events); err != nil {
 		return err
 	}
 	if err := a.delivered(ctx, r, nil); err != nil {

@@ -30,10 +30,7 @@ func replayFromQuarantine(ctx context.Context, a *arena, r *Report) error {
 	if err := a.broker.limit(ctx, smallLimit); err != nil {
 		return err
 	}
-	if err := a.startRelay(); err != nil {
-		return err
-	}
-	if err := a.writeAndArrive(ctx, a.opt.Events/2); err != nil {
+	if err := a.warmUp(ctx, a.opt.Events/2); err != nil {
 		return err
 	}
 	large := func(int) string { return `{"pad":"` + strings.Repeat("x", largeEvent) + `"}` }

@@ -34,9 +34,6 @@ func stopService(ctx context.Context, a *arena, r *Report) error {
 		return err
 	}
 	r.equal("the service committed before it was killed", a.opt.Events, len(committed))
-	if err := a.tampered(ctx); err != nil {
-		return err
-	}
 	return a.relayed(ctx, r, undone)
 }
 
@@ -50,17 +47,20 @@ func (a *arena) tampered(ctx context.Context) error {
 
 // relayed runs the relay until everything has arrived, and then the consumer.
 func (a *arena) relayed(ctx context.Context, r *Report, undone map[uuid.UUID]bool) error {
+	if err := a.tampered(ctx); err != nil {
+		return err
+	}
 	if err := a.startRelay(); err != nil {
 		return err
 	}
+	return a.consumed(ctx, r, undone)
+}
+
+// consumed checks what the relay delivers, ends it, and runs the consumer.
+func (a *arena) consumed(ctx context.Context, r *Report, undone map[uuid.UUID]bool) error {
 	if err := a.delivered(ctx, r, undone); err != nil {
 		return err
 	}
-	return a.consumed(ctx, r)
-}
-
-// consumed ends the relay, and runs the consumer.
-func (a *arena) consumed(ctx context.Context, r *Report) error {
 	a.kill()
 	if _, err := a.consume(ctx, outbox.ConsumerOptions{}, "group"); err != nil {
 		return err
@@ -75,11 +75,8 @@ func killRelay(ctx context.Context, a *arena, r *Report) error {
 	// The answer to the first events can be held, too, if it is late. Then the relay sends no
 	// others, and the round is repeated.
 	for tries := 0; killed < rounds && tries < 2*rounds; tries++ {
-		if err := a.startRelay(); err != nil {
-			return err
-		}
 		// What is warm needs no answers before the next request is written.
-		if err := a.writeAndArrive(ctx, n); err != nil {
+		if err := a.warmUp(ctx, n); err != nil {
 			return err
 		}
 		before, _, err := a.broker.ends(ctx)
@@ -107,14 +104,14 @@ func killRelay(ctx context.Context, a *arena, r *Report) error {
 		}
 	}
 	r.equal("times the relay was killed before Kafka's acknowledgement arrived", rounds, killed)
-	if err := a.tampered(ctx); err != nil {
-		return err
-	}
 	return a.relayed(ctx, r, nil)
 }
 
-// writeAndArrive writes n events and waits until all there are have arrived.
-func (a *arena) writeAndArrive(ctx context.Context, n int) error {
+// warmUp starts the relay, writes n events and waits until all committed events have arrived.
+func (a *arena) warmUp(ctx context.Context, n int) error {
+	if err := a.startRelay(); err != nil {
+		return err
+	}
 	if err := write(ctx, a.conn, a.name, n, nil); err != nil {
 		return err
 	}
@@ -127,10 +124,7 @@ func (a *arena) writeAndArrive(ctx context.Context, n int) error {
 
 // stopBroker takes all brokers away from a relay that runs.
 func stopBroker(ctx context.Context, a *arena, r *Report) error {
-	if err := a.startRelay(); err != nil {
-		return err
-	}
-	if err := a.writeAndArrive(ctx, a.opt.Events/2); err != nil {
+	if err := a.warmUp(ctx, a.opt.Events/2); err != nil {
 		return err
 	}
 	a.proxy.cut()
@@ -154,20 +148,14 @@ func stopBroker(ctx context.Context, a *arena, r *Report) error {
 	}
 	r.equal("events that arrived while no broker could be reached", 0, now-before)
 	a.proxy.reset()
-	if err := a.delivered(ctx, r, nil); err != nil {
-		return err
-	}
-	return a.consumed(ctx, r)
+	return a.consumed(ctx, r, nil)
 }
 
 // stopConnector stops the relay in the middle of its work, as an upgrade does, and starts it
 // when more events wait.
 func stopConnector(ctx context.Context, a *arena, r *Report) error {
-	if err := a.startRelay(); err != nil {
-		return err
-	}
 	n := a.opt.Events / 4
-	if err := a.writeAndArrive(ctx, n); err != nil {
+	if err := a.warmUp(ctx, n); err != nil {
 		return err
 	}
 	if err := write(ctx, a.conn, a.name, n, nil); err != nil {
@@ -175,9 +163,6 @@ func stopConnector(ctx context.Context, a *arena, r *Report) error {
 	}
 	r.equal("the relay exited on request", true, a.stop(ctx))
 	if err := write(ctx, a.conn, a.name, a.opt.Events-2*n, nil); err != nil {
-		return err
-	}
-	if err := a.tampered(ctx); err != nil {
 		return err
 	}
 	return a.relayed(ctx, r, nil)
