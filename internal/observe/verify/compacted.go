@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/relay/retention"
 )
@@ -110,7 +111,7 @@ func readLastRecords(ctx context.Context, opt *Options, topics *numbering[string
 		defer mu.Unlock()
 		for i := range batch {
 			rec := &batch[i]
-			if header(rec, dedup.ReplayHeader) != nil {
+			if codec.HeaderValue(rec.Headers, dedup.ReplayHeader) != nil {
 				continue // it may be an old event
 			}
 			key := topicKey{topics.number(rec.Topic), opt.hashKey(rec.Key)}

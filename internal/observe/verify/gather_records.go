@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/pg"
 )
@@ -35,7 +36,7 @@ func (g *gatherer) eachRecord(ctx context.Context, records *sorter, visit func(*
 		e := recordEvidence{entry: *suspect}
 		g.describe(&e.finding, at, rec)
 		if e.is(unloggedReplay) {
-			name := header(rec, dedup.ReplayHeader)
+			name := codec.HeaderValue(rec.Headers, dedup.ReplayHeader)
 			e.finding.Run = string(name[:min(len(name), maxReplayBytes)])
 		}
 		batch = append(batch, e)

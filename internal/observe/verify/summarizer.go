@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/kafka/codec"
 	"github.com/walpost/walpost/internal/kafka/dedup"
 	"github.com/walpost/walpost/internal/record/route"
 	"github.com/walpost/walpost/internal/relay/retention"
@@ -60,7 +61,7 @@ func (z *summarizer) summarize(e *entry, rec *dedup.Record) bool {
 		if n, err := parseInt(version); err == nil {
 			e.flags |= ordered
 			e.order = n
-			e.origin = uint32(hashBytes(header(rec, "aggregate_type"))) // types can share a key, and each counts its own versions
+			e.origin = uint32(hashBytes(codec.HeaderValue(rec.Headers, "aggregate_type"))) // types can share a key, and each counts its own versions
 		}
 	}
 	return true
@@ -72,7 +73,7 @@ func (z *summarizer) checkReplay(ctx context.Context, e *entry, rec *dedup.Recor
 	if !e.is(replayed) {
 		return nil
 	}
-	name := string(header(rec, dedup.ReplayHeader))
+	name := string(codec.HeaderValue(rec.Headers, dedup.ReplayHeader))
 	if slices.Contains(z.opt.Trusted, name) {
 		return nil
 	}
@@ -92,13 +93,4 @@ func eventID(translator route.Translator, headers []sink.Header) []byte {
 		return custom.EventID(&sink.Record{Headers: headers})
 	}
 	return sink.EventID(headers)
-}
-
-func header(rec *dedup.Record, name string) []byte {
-	for _, h := range rec.Headers {
-		if h.Name == name {
-			return h.Value
-		}
-	}
-	return nil
 }
