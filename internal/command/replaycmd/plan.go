@@ -1,6 +1,7 @@
 package replaycmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -101,14 +102,9 @@ func (r *replaying) lookAtLedger(ctx context.Context) error {
 	if lines = slices.DeleteFunc(lines, func(c checkpoint.Cleaned) bool { return c.Events == 0 }); len(lines) == 0 {
 		return nil
 	}
-	c := &replayCleaned{From: lines[0].Oldest, To: lines[0].Newest}
-	for _, line := range lines {
-		if line.Oldest.Before(c.From) {
-			c.From = line.Oldest
-		}
-		if line.Newest.After(c.To) {
-			c.To = line.Newest
-		}
+	c := &replayCleaned{
+		From: slices.MinFunc(lines, func(a, b checkpoint.Cleaned) int { return a.Oldest.Compare(b.Oldest) }).Oldest,
+		To:   slices.MaxFunc(lines, func(a, b checkpoint.Cleaned) int { return a.Newest.Compare(b.Newest) }).Newest,
 	}
 	if c.From.Before(sel.From) {
 		c.From = sel.From
@@ -199,11 +195,7 @@ func (r *replaying) count(ctx context.Context) error {
 			if p.search != nil {
 				p.search.Add(route.ContentOf(rec), ids.Unreliable(r.source.Translator) != codec.SchemaIDs{})
 			}
-			topic := rec.Topic
-			if r.sel.ToTopic != "" {
-				topic = r.sel.ToTopic
-			}
-			p.Topics[topic]++
+			p.Topics[cmp.Or(r.sel.ToTopic, rec.Topic)]++
 			return nil
 		},
 		Left: func(rec *sink.Record, why LeftOut) {

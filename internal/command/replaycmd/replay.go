@@ -108,7 +108,9 @@ func Replay(ctx context.Context, a *command.App, f *Options) error {
 
 func (r *replaying) run(ctx context.Context) (err error) {
 	f := r.flags
-	if err := r.connect(ctx); err != nil {
+	// The rows are read as slowly as they are published, so they get a second connection. The session's own
+	// connection writes the log and the progress.
+	if r.source.Conn, err = r.ConnectAgain(ctx); err != nil {
 		return err
 	}
 	if r.left, err = r.RefuseInDoubt(ctx); err != nil {
@@ -178,13 +180,6 @@ func (r *replaying) unreadError() error {
 		Code: cli.Findings, Err: errors.New("the replay does not include " + words.FirstNames(r.plan.Unread)),
 		Fix: problem.Plain("if you need those events, fix the tables, and select the events in a new replay"),
 	}
-}
-
-// connect opens a second connection for the rows, which are read as slowly as they are published. The session's own
-// connection writes the log and the progress.
-func (r *replaying) connect(ctx context.Context) (err error) {
-	r.source.Conn, err = r.ConnectAgain(ctx)
-	return err
 }
 
 // loadRun loads what an earlier run was to publish.
@@ -340,9 +335,9 @@ func (r *replaying) refuseCopy(ctx context.Context) error {
 
 // ReplayTopic publishes all events of the configured topic again, for a drill.
 func ReplayTopic(ctx context.Context, a *command.App, cfg *config.Config) error {
-	return a.Run(ctx, cfg, replaySpec, func(s *command.Session) error {
+	return a.Run(ctx, cfg, replaySpec, func(s *command.Session) (err error) {
 		r := &replaying{Session: s, flags: &Options{Wait: 10 * time.Second}, sel: &Selection{Topics: []string{cfg.Topic}}}
-		if err := r.connect(ctx); err != nil {
+		if r.source.Conn, err = r.ConnectAgain(ctx); err != nil {
 			return err
 		}
 		if err := r.prepare(ctx); err != nil {
@@ -351,7 +346,7 @@ func ReplayTopic(ctx context.Context, a *command.App, cfg *config.Config) error 
 		if err := errors.Join(command.WithExitCode(r.count(ctx)), r.refused()); err != nil {
 			return err
 		}
-		_, err := r.publish(ctx, "drill")
+		_, err = r.publish(ctx, "drill")
 		return err
 	})
 }
