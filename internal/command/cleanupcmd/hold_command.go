@@ -11,6 +11,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/diagnose"
 )
 
 // NewHold returns the command "walpost hold".
@@ -81,10 +82,7 @@ func listHolds(ctx context.Context, s *command.Session) error {
 	if s.JSON() {
 		out := make([]reportHold, len(list))
 		for i, h := range list {
-			out[i] = reportHold{h.ID, words.NilIfEmpty(h.Tenant), words.NilIfEmpty(h.AggregateType), words.NilIfEmpty(h.Aggregate), nil, h.Reason, h.By, h.Since.UTC()}
-			if !h.Until.IsZero() {
-				out[i].Until = new(h.Until.UTC())
-			}
+			out[i] = reportHold{h.ID, words.NilIfEmpty(h.Tenant), words.NilIfEmpty(h.AggregateType), words.NilIfEmpty(h.Aggregate), diagnose.Instant(h.Until), h.Reason, h.By, h.Since.UTC()}
 		}
 		return cli.WriteJSON(s.Stdout, struct {
 			Holds []reportHold `json:"holds"`

@@ -14,6 +14,7 @@ import (
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/base/words"
 	"github.com/walpost/walpost/internal/command"
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/debezium/start"
@@ -244,10 +245,6 @@ func printSetup(a *command.App, result *setup.Report, next string) error {
 	}
 	result.Items = append(result.Items, result.Grants...)
 	if a.JSON() {
-		var start *string
-		if result.StartLSN != "" {
-			start = &result.StartLSN
-		}
 		return cli.WriteJSON(a.Stdout, struct {
 			Steps    []setup.Item   `json:"steps"`
 			StartLSN *string        `json:"start_lsn"` // null when the slot was there
@@ -256,7 +253,7 @@ func printSetup(a *command.App, result *setup.Report, next string) error {
 			Next     string         `json:"next"`
 			// Undecided means that next needs --snapshot initial or --snapshot none.
 			Undecided bool `json:"older_rows_undecided,omitempty"`
-		}{result.Items, start, diagnose.GapsFrom(result.Gaps), result.Older, next, result.Undecided})
+		}{result.Items, words.NilIfEmpty(result.StartLSN), diagnose.GapsFrom(result.Gaps), result.Older, next, result.Undecided})
 	}
 	table := cli.NewTable(a.Stdout)
 	for _, s := range result.Items {

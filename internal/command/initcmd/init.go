@@ -147,9 +147,7 @@ func warnAfterSetup(ctx context.Context, s *command.Session, opt setup.Desired, 
 	if err != nil {
 		s.Warn("could not "+err.Error(), problem.Do("run init again"))
 	}
-	for _, w := range s.Source.WarningsAfterInit(ctx, s.Conn) {
-		s.Warn(w.Text, w.Remedy())
-	}
+	warnAll(s.App, s.Source.WarningsAfterInit(ctx, s.Conn))
 	if s.Config.Messages() && result.StartLSN == "" && hasCreatedPublication(result) {
 		tellPublicationIsBack(ctx, s)
 	}

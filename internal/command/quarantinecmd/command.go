@@ -117,11 +117,7 @@ func printList(s *command.Session, summary checkpoint.QuarantineSummary, events 
 	table := cli.NewTable(cli.Verbatim(s.Stdout))
 	table.Row("ID", "SINCE", "REASON", "TOPIC", "KEY", "EVENT", "BLOCKED", "NEXT RETRY")
 	for _, e := range events {
-		key := ""
-		if e.Key != nil {
-			key = *e.Key
-		}
-		table.Row(strconv.FormatInt(e.ID, 10), e.Since.Format(time.RFC3339), e.Reason, e.Topic, key, cli.Printable([]byte(e.EventID)), strconv.FormatInt(e.Behind, 10), e.NextTry)
+		table.Row(strconv.FormatInt(e.ID, 10), e.Since.Format(time.RFC3339), e.Reason, e.Topic, words.OrEmpty(e.Key), cli.Printable([]byte(e.EventID)), strconv.FormatInt(e.Behind, 10), e.NextTry)
 	}
 	if err := table.Flush(); err != nil {
 		return err

@@ -182,12 +182,10 @@ func (r *Selected) uncounted(ctx context.Context, q *checkpoint.Quarantined) (e 
 		e.NextTry = "after the event before it"
 	}
 	if q.Key != nil {
-		key := cli.Printable(q.Key)
-		e.Key = &key
+		e.Key = new(cli.Printable(q.Key))
 	}
 	if q.RetryAt.Year() > 1 {
-		at := q.RetryAt.UTC()
-		e.RetryAt = &at
+		e.RetryAt = new(q.RetryAt.UTC())
 	}
 	return e, err
 }

@@ -68,7 +68,7 @@ type planProtection struct {
 func newPlanReport(file string, p *takeover.Plan) planReport {
 	r := planReport{
 		File: file, Result: "possible", Findings: []planFinding{}, Steps: append([]takeover.Step{}, p.Steps...),
-		Slot:        planSlot{Slot: diagnose.SlotFrom(p.Slot)},
+		Slot:        planSlot{Slot: diagnose.SlotFrom(p.Slot), FirstUnconfirmed: diagnose.Instant(p.FirstUnconfirmed)},
 		Publication: planPublication{Name: p.Publication.Name, Others: catalog.TableNames(p.Publication.Others), Statements: []string{}},
 		Tables:      catalog.TableNames(p.Tables),
 		Stored: planStored{
@@ -82,9 +82,6 @@ func newPlanReport(file string, p *takeover.Plan) planReport {
 	}
 	for _, f := range p.Findings {
 		r.Findings = append(r.Findings, planFinding{string(f.Level), f.Text, f.Fix.String()})
-	}
-	if !p.FirstUnconfirmed.IsZero() {
-		r.Slot.FirstUnconfirmed = new(p.FirstUnconfirmed.UTC())
 	}
 	if e := p.Publication.Exists; e != nil {
 		r.Publication.Exists, r.Publication.AllTables, r.Publication.Operations = true, e.AllTables, e.Operations()

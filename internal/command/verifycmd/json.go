@@ -59,12 +59,9 @@ type reportFinding struct {
 
 func verifiedJSON(a *command.App, r *verify.Report, refill bool, pending *problem.Remedy, text string) reportVerified {
 	out := reportVerified{
-		To: r.To.UTC(), Events: r.Events, Records: r.Records, Deleted: r.Deleted, Uncompared: r.Uncompared, Replayed: r.Replayed, Mended: r.Mended,
+		From: diagnose.Instant(r.From), To: r.To.UTC(), Events: r.Events, Records: r.Records, Deleted: r.Deleted, Uncompared: r.Uncompared, Replayed: r.Replayed, Mended: r.Mended,
 		Settled: []reportSettled{}, Counts: make(map[string]int64), Findings: []reportFinding{}, Replay: words.NilIfEmpty(a.WithFlags(replayFound(r, refill))), Deleting: r.Deleting, Text: text,
 		LeftOut: r.LeftOut.Strings(), HistoryEnd: r.HistoryEnd, NotCompared: r.ValuesNotCompared,
-	}
-	if !r.From.IsZero() {
-		out.From = new(r.From.UTC())
 	}
 	for _, s := range r.Settled {
 		out.Settled = append(out.Settled, reportSettled{s.What, words.NilIfEmpty(s.By), words.NilIfEmpty(s.Reason), s.Events})
@@ -76,16 +73,13 @@ func verifiedJSON(a *command.App, r *verify.Report, refill bool, pending *proble
 		f := &r.Findings[i]
 		one := reportFinding{
 			Kind: string(f.Kind), EventID: words.NilIfEmpty(f.ID), Table: words.NilIfEmpty(f.Table), Topic: words.NilIfEmpty(f.Topic), Key: words.NilIfEmpty(f.Key), Time: f.Time.UTC(), Surplus: f.Events, Deleted: f.Deleted, Why: words.NilIfEmpty(string(f.Why)),
-			Mend: a.WithFlags(mendFinding(f, refill, pending)),
+			Until: diagnose.Instant(f.Until), Mend: a.WithFlags(mendFinding(f, refill, pending)),
 		}
 		if f.Partition >= 0 {
 			one.Partition = &f.Partition
 		}
 		if f.Offset >= 0 {
 			one.Offset = &f.Offset
-		}
-		if !f.Until.IsZero() {
-			one.Until = new(f.Until.UTC())
 		}
 		out.Findings = append(out.Findings, one)
 	}
