@@ -31,14 +31,6 @@ func (p SnapshotProgress) String() string {
 	return fmt.Sprintf("%d%%, %s", 100*p.Rows/p.Total, rows)
 }
 
-// Snapshotting returns the finding for the instance's initial snapshot, or nil if it runs none.
-func (l *Status) Snapshotting() *health.Finding {
-	if l.SnapshotRows == nil {
-		return nil
-	}
-	return new(snapshotFinding(" (" + SnapshotProgress{*l.SnapshotRows, l.SnapshotTotal}.String() + " read)"))
-}
-
 // snapshotFinding describes a running initial snapshot. progress may be empty.
 func snapshotFinding(progress string) health.Finding {
 	f := health.NewFinding(health.InitialSnapshot, "the initial snapshot is running"+progress+", and newer events wait for it",

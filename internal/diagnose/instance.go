@@ -54,8 +54,9 @@ func (l *Status) Faults() (list []health.Finding) {
 			list = append(list, f)
 		}
 	}
-	if f := l.Snapshotting(); f != nil {
-		list = append(list, *f)
+	if l.SnapshotRows != nil {
+		progress := SnapshotProgress{*l.SnapshotRows, l.SnapshotTotal}
+		list = append(list, snapshotFinding(" ("+progress.String()+" read)"))
 	}
 	return list
 }

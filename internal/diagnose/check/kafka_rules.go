@@ -85,7 +85,9 @@ func JudgeKafka(f KafkaFacts) Report {
 		c.topics()
 		return c.Report
 	}
-	c.skip("transactional_id_acl", "group_acl", "topics")
+	for _, code := range []string{"transactional_id_acl", "group_acl", "topics"} {
+		c.item(code, "").skip()
+	}
 	return c.Report
 }
 

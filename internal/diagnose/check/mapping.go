@@ -64,9 +64,7 @@ func (c *connectorChecks) checkColumns(ctx context.Context) Outcome {
 	result.Warn(tablecheck.KeyWarnings(ctx, c.conn, started.Adopted(), c.options.Spec.Router.FieldEventKey)...)
 	result.Warn(tablecheck.IDWarnings(ctx, c.conn, started)...)
 	result.Warn(tablecheck.UnsentIndexWarnings(ctx, c.conn, c.cfg, started.Adopted())...)
-	if warning := c.options.Spec.UnstableKeys(); warning != nil {
-		result.Warnings = append(result.Warnings, warning)
-	}
+	result.Warn(c.options.Spec.UnstableKeys())
 	return result
 }
 

@@ -23,10 +23,12 @@ type Outcome struct {
 // OK reports whether the check ran and found nothing that stops the relay.
 func (o Outcome) OK() bool { return o.Ran && o.Err == nil }
 
-// Warn adds warnings.
+// Warn adds the warnings that are not nil.
 func (o *Outcome) Warn(warnings ...*problem.Error) {
 	for _, warning := range warnings {
-		o.Warnings = append(o.Warnings, warning)
+		if warning != nil {
+			o.Warnings = append(o.Warnings, warning)
+		}
 	}
 }
 

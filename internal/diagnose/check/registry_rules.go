@@ -24,14 +24,10 @@ func JudgeRegistries(all []RegistryFacts) Report {
 	for _, f := range all {
 		item := w.item("registry", f.Converter+" "+f.Address)
 		switch {
-		case f.Rule != nil && f.BeforeUpgrade:
-			item.problem(health.Warn, f.Rule)
 		case f.Rule != nil:
-			item.problem(health.Fail, f.Rule)
-		case f.Err != nil && (f.Unsure || answers[f.Converter]):
-			item.problem(health.Warn, f.Err)
+			item.problem(failUnless(f.BeforeUpgrade), f.Rule)
 		case f.Err != nil:
-			item.problem(health.Fail, f.Err)
+			item.problem(failUnless(f.Unsure || answers[f.Converter]), f.Err)
 		case f.Registers:
 			item.pass("the registry responds and allows reading; the relay registers schemas itself")
 		default:

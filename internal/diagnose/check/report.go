@@ -59,12 +59,6 @@ func (w *checkWriter) item(code, subject string) checkItem {
 	return checkItem{to: w, code: code, subject: subject}
 }
 
-func (w *checkWriter) skip(codes ...string) {
-	for _, code := range codes {
-		w.item(code, "").skip()
-	}
-}
-
 // by names the role that can apply the fix.
 func (i checkItem) by(role string) checkItem {
 	i.role = role

@@ -48,9 +48,7 @@ func (d *database) checkSlotServer(ctx context.Context) (string, *slot.Info) {
 		f.Server.Warnings = append(f.Server.Warnings, problem.New(info.PassesOverText(), info.PassesOverHint()))
 	}
 	f.WALLimit.Ran, f.Capacity.Ran = true, true
-	if risk := info.IdleRisk(); risk != nil {
-		f.WALLimit.Warnings = append(f.WALLimit.Warnings, risk)
-	}
+	f.WALLimit.Warn(info.IdleRisk())
 	if info.LimitBytes != nil {
 		f.SlotLimit = config.Size(*info.LimitBytes).String()
 	}

@@ -167,9 +167,7 @@ func (d *database) checkSlot(ctx context.Context, o *Object) {
 			}
 		}
 	}
-	if printer := slot.OnlyPrinted(info); printer != nil {
-		o.Warnings = append(o.Warnings, printer)
-	}
+	o.Warn(slot.OnlyPrinted(info))
 	if stranger := slot.Stranger(info); stranger != nil && (d.outbox.Predecessor != nil || d.beforeUpgrade) { // normal before a takeover
 		o.Warnings = append(o.Warnings, stranger)
 	} else if stranger != nil && err == nil {
