@@ -89,7 +89,7 @@ func array(c *codec, s *Scratch, text []byte) (kafkaconnect.Value, error) {
 			// Debezium does not recognise an inner array, which makes it null.
 		default:
 			list[i], err = c.elem.convert(c.elem, s, e.text)
-			if p := asProblemOrNil(err); p != nil && p.class == classUnexpected {
+			if err != nil && asProblem(err).class == classUnexpected {
 				list[i], err = kafkaconnect.Value{}, nil // an element is optional
 			}
 			if err != nil {
@@ -101,13 +101,6 @@ func array(c *codec, s *Scratch, text []byte) (kafkaconnect.Value, error) {
 		}
 	}
 	return kafkaconnect.Value{Valid: true, List: list}, nil
-}
-
-func asProblemOrNil(err error) *problem {
-	if err == nil {
-		return nil
-	}
-	return asProblem(err)
 }
 
 // arrayParser takes the text of an array apart.

@@ -1,6 +1,7 @@
 package column
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/hex"
 	"strconv"
@@ -75,19 +76,15 @@ func bit(_ *codec, _ *Scratch, text []byte) (kafkaconnect.Value, error) {
 		return kafkaconnect.Value{}, errLost // Integer.valueOf("")
 	}
 	v := kafkaconnect.Value{Valid: true}
-	for _, c := range text {
-		if c == '1' {
-			v.Int = 1
-		}
+	if bytes.IndexByte(text, '1') >= 0 {
+		v.Int = 1
 	}
 	return v, nil
 }
 
 // bits packs the last bit first, and ends with the highest bit that is set.
 func bits(_ *codec, s *Scratch, text []byte) (kafkaconnect.Value, error) {
-	for len(text) > 0 && text[0] == '0' {
-		text = text[1:]
-	}
+	text = bytes.TrimLeft(text, "0")
 	start := len(s.bytes)
 	for end := len(text); end > 0; end -= 8 {
 		var b byte

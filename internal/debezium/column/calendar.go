@@ -183,15 +183,12 @@ func (t instant) micros() int64 {
 	n := int64(t.nanos) / 1000
 	switch {
 	case t.seconds > most/1_000_000:
-		return wrap(most, n)
+		return most + n
 	case t.seconds < -most/1_000_000:
 		return -most - 1 + n
 	}
-	return wrap(t.seconds*1_000_000, n)
+	return t.seconds*1_000_000 + n
 }
-
-// wrap adds as the machine does.
-func wrap(a, b int64) int64 { return int64(uint64(a) + uint64(b)) }
 
 // millis is the instant in milliseconds; ok is false if they do not fit.
 func (t instant) millis() (n int64, ok bool) {
@@ -211,5 +208,5 @@ func (t instant) nanoseconds() (n int64, ok bool) {
 	}
 	n = day * nanosPerDay
 	add := (t.seconds-day*secondsPerDay)*1e9 + int64(t.nanos)
-	return wrap(n, add), n <= 0 || wrap(n, add) >= 0
+	return n + add, n <= 0 || n+add >= 0 // the sum may wrap around
 }

@@ -1,6 +1,9 @@
 package column
 
-import "strconv"
+import (
+	"bytes"
+	"strconv"
+)
 
 // appendDate appends a date as ISO 8601 has it: years beyond 9999 with a sign.
 func appendDate(dst []byte, days int64) []byte {
@@ -37,10 +40,7 @@ func appendClock(dst []byte, nanos int64, digits int) []byte {
 	if digits > 0 {
 		return dst[:start+min(digits, 9)]
 	}
-	for dst[len(dst)-1] == '0' {
-		dst = dst[:len(dst)-1]
-	}
-	return dst
+	return bytes.TrimRight(dst, "0")
 }
 
 // appendInstant appends date and time in UTC.
@@ -59,9 +59,6 @@ func appendPadded(dst []byte, n int64, width int) []byte {
 		if n < limit {
 			dst = append(dst, '0')
 		}
-	}
-	if n == 0 {
-		return append(dst, '0')
 	}
 	return strconv.AppendInt(dst, n, 10)
 }

@@ -1,6 +1,7 @@
 package column
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 
@@ -245,11 +246,7 @@ func float(text []byte, bits int) (kafkaconnect.Value, error) {
 // infinity.
 func parseFloat(text []byte, bits int) (float64, bool) {
 	f, err := strconv.ParseFloat(string(text), bits)
-	if err != nil {
-		e, ok := err.(*strconv.NumError)
-		return f, ok && e.Err == strconv.ErrRange
-	}
-	return f, true
+	return f, err == nil || errors.Is(err, strconv.ErrRange)
 }
 
 // parseInt reads a decimal int64.

@@ -22,10 +22,7 @@ func parseDecimal(text []byte) (d decimal, ok bool) {
 	if len(text) > 0 && (text[0] == '-' || text[0] == '+') {
 		d.negative, text = text[0] == '-', text[1:]
 	}
-	d.whole = text
-	if i := bytes.IndexByte(text, '.'); i >= 0 {
-		d.whole, d.fraction = text[:i], text[i+1:]
-	}
+	d.whole, d.fraction, _ = bytes.Cut(text, []byte("."))
 	if len(d.whole)+len(d.fraction) == 0 || !digits(d.whole) || !digits(d.fraction) {
 		return decimal{}, false
 	}
@@ -51,13 +48,6 @@ func (d *decimal) setScale(scale int) (missing int, ok bool) {
 		d.fraction = d.fraction[:len(d.fraction)-1]
 	}
 	return scale - len(d.fraction), true
-}
-
-// strip drops all zeros from the end of the fraction.
-func (d *decimal) strip() {
-	for n := len(d.fraction); n > 0 && d.fraction[n-1] == '0'; n-- {
-		d.fraction = d.fraction[:n-1]
-	}
 }
 
 // int64Digits is how many digits surely fit an int64.
@@ -204,7 +194,7 @@ func numericVariable(_ *codec, s *Scratch, text []byte) (kafkaconnect.Value, err
 	if !ok {
 		return kafkaconnect.Value{}, notDecimal(text)
 	}
-	d.strip()
+	d.fraction = bytes.TrimRight(d.fraction, "0")
 	start := len(s.bytes)
 	s.bytes = d.appendUnscaled(s.bytes, 0)
 	list := s.list(2)

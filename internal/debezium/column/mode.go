@@ -1,6 +1,7 @@
 package column
 
 import (
+	"slices"
 	"strings"
 )
 
@@ -75,15 +76,11 @@ func (m Modes) parse() (modes, error) {
 		if mode.value == "" {
 			continue
 		}
-		found := false
-		for i, name := range mode.known {
-			if strings.EqualFold(strings.TrimSpace(mode.value), name) {
-				*mode.to, found = uint8(i), true
-			}
-		}
-		if !found {
+		i := slices.IndexFunc(mode.known, func(name string) bool { return strings.EqualFold(strings.TrimSpace(mode.value), name) })
+		if i < 0 {
 			return p, &ModeError{Name: mode.name, Value: mode.value, hint: "one of " + strings.Join(mode.known, ", ")}
 		}
+		*mode.to = uint8(i)
 	}
 	p.hstoreMap, p.intervalISO = hstore == 1, interval == 1
 	return p, nil
