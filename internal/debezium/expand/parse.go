@@ -118,15 +118,9 @@ func (p *parser) fail(what string) error {
 }
 
 // next skips white space and returns the byte after it, or 0 at the end.
-func (p *parser) next() byte {
-	for ; p.at < len(p.text); p.at++ {
-		switch c := p.text[p.at]; c {
-		case ' ', '\t', '\n', '\r':
-		default:
-			return c
-		}
-	}
-	return 0
+func (p *parser) next() (c byte) {
+	c, p.at = peek(p.text, p.at)
+	return c
 }
 
 func (p *parser) value(depth int) (node, error) {
@@ -134,6 +128,8 @@ func (p *parser) value(depth int) (node, error) {
 		return node{}, err
 	}
 	switch c := p.next(); {
+	case (c == '{' || c == '[') && depth >= maxDepth:
+		return node{}, fmt.Errorf("more than %d levels of nesting", maxDepth)
 	case c == '{':
 		return p.object(depth + 1)
 	case c == '[':
@@ -162,9 +158,6 @@ var words = map[string]node{
 
 func (p *parser) object(depth int) (node, error) {
 	n := node{kind: object}
-	if depth > maxDepth {
-		return n, fmt.Errorf("more than %d levels of nesting", maxDepth)
-	}
 	p.at++
 	if p.next() == '}' {
 		p.at++
@@ -201,9 +194,6 @@ func (p *parser) object(depth int) (node, error) {
 
 func (p *parser) array(depth int) (node, error) {
 	n := node{kind: array}
-	if depth > maxDepth {
-		return n, fmt.Errorf("more than %d levels of nesting", maxDepth)
-	}
 	p.at++
 	if p.next() == ']' {
 		p.at++
@@ -238,9 +228,7 @@ func (p *parser) comma(end byte) (done bool, err error) {
 // digits reads a run of digits and returns its length.
 func (p *parser) digits() int {
 	start := p.at
-	for p.at < len(p.text) && p.text[p.at] >= '0' && p.text[p.at] <= '9' {
-		p.at++
-	}
+	_, p.at = accumulate(p.text, start, 0)
 	return p.at - start
 }
 
@@ -279,10 +267,7 @@ func (p *parser) number() (node, error) {
 	}
 	literal := string(p.text[start:p.at])
 	if !whole {
-		f, err := strconv.ParseFloat(literal, 64)
-		if err != nil && !errors.Is(err, strconv.ErrRange) {
-			return node{}, p.fail("bad number")
-		}
+		f, _ := strconv.ParseFloat(literal, 64) // the syntax is checked, and a number out of range is infinite
 		return node{kind: double, double: f}, nil
 	}
 	i, err := strconv.ParseInt(literal, 10, 64)
