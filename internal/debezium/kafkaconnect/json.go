@@ -26,13 +26,13 @@ type jsonConverter struct {
 	schemas     bool
 	numeric     bool // decimal.format=NUMERIC
 	nullDefault bool // replace.null.with.default
-	text        map[*Schema]*schemaText
+	text        map[*Schema][]byte
 	held        int // bytes in text
 }
 
 func newJSON(role Role, options map[string]string, w writer) (Converter, error) {
 	w.name = simpleName(ClassJSON)
-	c := &jsonConverter{w: w, text: map[*Schema]*schemaText{}}
+	c := &jsonConverter{w: w, text: map[*Schema][]byte{}}
 	var err error
 	if c.schemas, err = boolean(role, options, "schemas.enable", true); err != nil {
 		return nil, err
@@ -69,11 +69,11 @@ func (c *jsonConverter) Convert(dst []byte, s *Schema, v Value) ([]byte, bool, e
 	}
 	out, depth := dst, 0
 	if c.schemas {
-		t, err := c.schemaText(s)
+		prefix, err := c.schemaText(s)
 		if err != nil {
 			return dst, false, err
 		}
-		out, depth = append(out, t.prefix...), 1
+		out, depth = append(out, prefix...), 1
 	}
 	out, err := c.appendJSON(out, s, &v, depth)
 	if err != nil {

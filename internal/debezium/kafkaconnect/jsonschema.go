@@ -6,15 +6,10 @@ import (
 	"github.com/walpost/walpost/internal/base/problem"
 )
 
-// schemaText is a schema as JsonConverter prints it in front of a value.
-type schemaText struct {
-	prefix []byte // {"schema":…,"payload":
-}
-
-// schemaText returns the text of s, made once per pointer.
-func (c *jsonConverter) schemaText(s *Schema) (*schemaText, error) {
-	if t := c.text[s]; t != nil {
-		return t, nil
+// schemaText returns what JsonConverter prints in front of a value: {"schema":…,"payload":. It is made once per pointer.
+func (c *jsonConverter) schemaText(s *Schema) ([]byte, error) {
+	if prefix := c.text[s]; prefix != nil {
+		return prefix, nil
 	}
 	prefix := []byte(`{"schema":`)
 	var err error
@@ -23,13 +18,13 @@ func (c *jsonConverter) schemaText(s *Schema) (*schemaText, error) {
 	} else if prefix, err = c.appendSchema(prefix, s, "", 1, false); err != nil {
 		return nil, err
 	}
-	t := &schemaText{prefix: append(prefix, `,"payload":`...)}
-	if c.held += cap(t.prefix); len(c.text) >= maxSchemas || c.held > maxSchemaBytes {
+	prefix = append(prefix, `,"payload":`...)
+	if c.held += cap(prefix); len(c.text) >= maxSchemas || c.held > maxSchemaBytes {
 		clear(c.text)
-		c.held = cap(t.prefix)
+		c.held = cap(prefix)
 	}
-	c.text[s] = t
-	return t, nil
+	c.text[s] = prefix
+	return prefix, nil
 }
 
 var jsonTypes = [...]string{

@@ -44,18 +44,8 @@ func appendQuoted[T string | []byte](dst []byte, text T, limit int) []byte {
 		switch c {
 		case '"', '\\':
 			dst = append(dst, '\\', c)
-		case '\b':
-			dst = append(dst, '\\', 'b')
-		case '\t':
-			dst = append(dst, '\\', 't')
-		case '\n':
-			dst = append(dst, '\\', 'n')
-		case '\f':
-			dst = append(dst, '\\', 'f')
-		case '\r':
-			dst = append(dst, '\\', 'r')
 		default:
-			dst = appendEscape(dst, uint16(c))
+			dst = appendControl(dst, c)
 		}
 		i++
 		start = i
@@ -101,6 +91,14 @@ func decode[T string | []byte](text T) (rune, int) {
 	return utf8.DecodeRune(b[:n])
 }
 
+// appendControl appends the escape of a control character, in its short form if it has one.
+func appendControl(dst []byte, c byte) []byte {
+	if i := bytes.IndexByte([]byte("\b\t\n\f\r"), c); i >= 0 {
+		return append(dst, '\\', "btnfr"[i])
+	}
+	return appendEscape(dst, uint16(c))
+}
+
 func appendEscape(dst []byte, unit uint16) []byte {
 	return append(dst, '\\', 'u', upperHex[unit>>12], upperHex[unit>>8&15], upperHex[unit>>4&15], upperHex[unit&15])
 }
@@ -115,10 +113,8 @@ func QuoteChars[T string | []byte](dst []byte, text T) []byte {
 			dst = append(dst, '\\', c)
 		case c >= 0x20:
 			dst = append(dst, c)
-		case bytes.IndexByte([]byte("\b\t\n\f\r"), c) >= 0:
-			dst = append(dst, '\\', "btnfr"[bytes.IndexByte([]byte("\b\t\n\f\r"), c)])
 		default:
-			dst = appendEscape(dst, uint16(c))
+			dst = appendControl(dst, c)
 		}
 	}
 	return append(dst, '"')
