@@ -1,9 +1,6 @@
 package offsets
 
-import (
-	"encoding/binary"
-	"fmt"
-)
+import "fmt"
 
 // The parts of Java's serialized form that a HashMap of byte arrays has
 // (java.io.ObjectStreamConstants).
@@ -46,7 +43,7 @@ type (
 // parts of data.
 func javaMap(data []byte) ([]entry, error) {
 	s := &stream{data: data}
-	if s.uint16() != streamMagic || s.uint16() != streamVersion {
+	if s.number(2) != streamMagic || s.number(2) != streamVersion {
 		return nil, s.failed("missing Java object stream header")
 	}
 	s.expect(tcObject, "an object")
@@ -60,9 +57,9 @@ func javaMap(data []byte) ([]entry, error) {
 		return nil, s.failed("the map size is missing")
 	}
 	s.take(4) // buckets
-	n := s.uint32()
+	n := s.number(4)
 	// An entry takes at least two bytes, two nulls.
-	if s.err == nil && uint64(n) > uint64(len(s.data)-s.at)/2 {
+	if s.err == nil && n > uint64(len(s.data)-s.at)/2 {
 		return nil, s.failed(fmt.Sprintf("the data is too short for %d entries", n))
 	}
 	var entries []entry
@@ -112,33 +109,15 @@ func (s *stream) take(n int) []byte {
 	return part
 }
 
-func (s *stream) byte() byte {
-	if b := s.take(1); b != nil {
-		return b[0]
+// number reads a big-endian number of size bytes; 0 after a fault.
+func (s *stream) number(size int) (n uint64) {
+	for _, b := range s.take(size) {
+		n = n<<8 | uint64(b)
 	}
-	return 0
+	return n
 }
 
-func (s *stream) uint16() uint16 {
-	if b := s.take(2); b != nil {
-		return binary.BigEndian.Uint16(b)
-	}
-	return 0
-}
-
-func (s *stream) uint32() uint32 {
-	if b := s.take(4); b != nil {
-		return binary.BigEndian.Uint32(b)
-	}
-	return 0
-}
-
-func (s *stream) uint64() uint64 {
-	if b := s.take(8); b != nil {
-		return binary.BigEndian.Uint64(b)
-	}
-	return 0
-}
+func (s *stream) byte() byte { return byte(s.number(1)) }
 
 func (s *stream) expect(tag byte, what string) {
 	if got := s.byte(); s.err == nil && got != tag {
@@ -148,10 +127,7 @@ func (s *stream) expect(tag byte, what string) {
 
 // reference gives what was read before under the next handle.
 func (s *stream) reference() any {
-	h := int64(s.uint32()) - baseHandle
-	if s.err != nil {
-		return nil
-	}
+	h := int64(s.number(4)) - baseHandle
 	if h < 0 || h >= int64(len(s.handles)) {
 		_ = s.failed("invalid object reference")
 		return nil
@@ -174,8 +150,8 @@ func (s *stream) class() class {
 		_ = s.failed(fmt.Sprintf("tag 0x%02x where a class should begin", tag))
 		return ""
 	}
-	c := class(s.take(int(s.uint16())))
-	uid, flags := s.uint64(), s.byte()
+	c := class(s.take(int(s.number(2))))
+	uid, flags := s.number(8), s.byte()
 	if s.err != nil {
 		return ""
 	}
@@ -184,7 +160,7 @@ func (s *stream) class() class {
 	case c == classMap && uid == uidMap && flags == scSerializable|scWriteMethod:
 		s.mapFields()
 	case c == classBytes && uid == uidBytes && flags == scSerializable:
-		if s.uint16() != 0 {
+		if s.number(2) != 0 {
 			_ = s.failed("unexpected fields in an array class")
 		}
 	default:
@@ -197,13 +173,13 @@ func (s *stream) class() class {
 
 // mapFields reads the two fields of HashMap.
 func (s *stream) mapFields() {
-	if s.uint16() != 2 {
+	if s.number(2) != 2 {
 		_ = s.failed("expected two fields in a HashMap")
 		return
 	}
 	for _, field := range []string{"FloadFactor", "Ithreshold"} {
 		kind := s.byte()
-		name := s.take(int(s.uint16()))
+		name := s.take(int(s.number(2)))
 		if s.err == nil && string(kind)+string(name) != field {
 			_ = s.failed("expected the HashMap fields loadFactor and threshold")
 		}
@@ -228,10 +204,7 @@ func (s *stream) bytes() []byte {
 	if s.class() != classBytes && s.err == nil {
 		_ = s.failed("expected a byte array")
 	}
-	a := array(s.take(int(int32(s.uint32()))))
+	a := array(s.take(int(int32(s.number(4)))))
 	s.handles = append(s.handles, a)
-	if s.err == nil && a == nil {
-		a = array{}
-	}
 	return a
 }
