@@ -67,7 +67,7 @@ func (l *loader) checkEnvNames(o *Option) {
 	compare := func(suffix string, same func(a, b string) bool) {
 		if names := l.present(o.envNames(suffix)); len(names) == 2 && !same(l.env[names[0]], l.env[names[1]]) {
 			l.fail(names[0]+" and "+names[1]+" name the same setting and have different values", "keep one of them")
-			l.spoil(o.Name)
+			l.bad[o.Name] = true
 		}
 	}
 	compare("", o.sameValue)

@@ -190,7 +190,7 @@ func (l *loader) fromForeign(o *Option, at any) bool {
 }
 
 func (l *loader) fail(what, hint string) {
-	l.errs = append(l.errs, &Error{Text: what, Fix: problem.Plain(hint)})
+	l.errs = append(l.errs, newError(what, hint))
 }
 
 func (l *loader) needs(n Need) bool { return l.src.Need&n != 0 && !l.needless }
@@ -198,7 +198,7 @@ func (l *loader) needs(n Need) bool { return l.src.Need&n != 0 && !l.needless }
 // failAt reports a fault of the option's value, where the value came from.
 func (l *loader) failAt(name, what, hint string) {
 	l.fail(l.place(name)+": "+what, hint)
-	l.spoil(name)
+	l.bad[name] = true
 }
 
 func (l *loader) place(name string) string {
@@ -206,10 +206,6 @@ func (l *loader) place(name string) string {
 		return place
 	}
 	return name
-}
-
-func (l *loader) spoil(name string) {
-	l.bad[name] = true
 }
 
 // readFile finds the configuration file and reads its structure.
@@ -350,7 +346,7 @@ func (l *loader) takeFileErrors(o *Option) {
 	if len(l.file.errs) > 0 {
 		l.errs = append(l.errs, l.file.errs...)
 		l.file.errs = nil
-		l.spoil(o.Name)
+		l.bad[o.Name] = true
 	}
 }
 
@@ -358,7 +354,7 @@ func (l *loader) parse(o *Option, at any, text string) {
 	if isFlow(o.Kind(), text) {
 		if errs := parseFlow(l.place(o.Name), o.Name, at, text); len(errs) > 0 {
 			l.errs = append(l.errs, errs...)
-			l.spoil(o.Name)
+			l.bad[o.Name] = true
 		}
 		return
 	}
@@ -373,7 +369,7 @@ func (l *loader) parse(o *Option, at any, text string) {
 
 func (l *loader) both(o *Option, one, other string) {
 	l.fail(one+" and "+other+" are both set", "keep one of them")
-	l.spoil(o.Name)
+	l.bad[o.Name] = true
 }
 
 // secret reads a value from a file.
