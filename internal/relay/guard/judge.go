@@ -112,9 +112,11 @@ func Judge(in Input) Verdict {
 	retained := int64(0)
 	if i.Exists && !v.Lost {
 		retained = *i.RetainedBytes
-		v.Fault = blame(i)
 	} else {
 		in.Rate = 0
+	}
+	if retained > little {
+		v.Fault = holder(i)
 	}
 	if retained > 0 && i.LimitBytes != nil && i.SafeWALBytes != nil {
 		v.consider("slot", retained, *i.SafeWALBytes, in.Rate)
@@ -185,13 +187,6 @@ func others(i *slot.Info) []Holder {
 	}
 	slices.SortStableFunc(list, func(a, b Holder) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	return list
-}
-
-func blame(i *slot.Info) Fault {
-	if *i.RetainedBytes <= little {
-		return NoFault
-	}
-	return holder(i)
 }
 
 // holder says who holds the slot's WAL, however little it is.

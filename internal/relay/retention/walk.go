@@ -302,10 +302,7 @@ var countSQL = ` select fate, '', count(*), min(written)::timestamptz, max(writt
 
 // scan runs a statement that ends with countSQL. Its rows without a fate are deleted ones, and go to the ledger.
 func (w *walk) scan(ctx context.Context, tx pgx.Tx, sql string, block, blocks int64) (seen contents, gone Count, err error) {
-	rows, err := tx.Query(ctx, sql, w.at.cutoff, firstTID(block), firstTID(block+blocks))
-	if err != nil {
-		return seen, gone, err
-	}
+	rows, _ := tx.Query(ctx, sql, w.at.cutoff, firstTID(block), firstTID(block+blocks)) // ForEachRow returns the error
 	var fate, id string
 	var c Count
 	var unpublished []bool
