@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
 	"github.com/walpost/walpost/internal/diagnose"
@@ -28,7 +29,7 @@ func (q *Queries) Run(subject string, query func() error) {
 		return
 	}
 	switch err := query(); {
-	case !failed(err):
+	case checkpoint.IgnoreNoStore(err) == nil:
 	case q.Conn.IsClosed():
 		q.Err = pg.Describe(err)
 	case pg.SQLState(err) == "":

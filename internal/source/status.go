@@ -173,9 +173,6 @@ func queryPrimary(ctx context.Context, q StatusQuery, f *diagnose.Facts) {
 	}
 }
 
-// failed is false for a table of walpost that is missing or unreadable.
-func failed(err error) bool { return err != nil && !errors.Is(err, checkpoint.ErrNoStore) }
-
 // unanswered tells a failed query from a definite answer that something is wrong.
 func unanswered(err error) bool {
 	_, definite := catalog.Definite(err)

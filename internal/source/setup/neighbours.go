@@ -145,7 +145,7 @@ func (a *applier) inheritCheckpoint(ctx context.Context, info slot.Info) error {
 }
 
 func kind(name string) string {
-	if n := (checkpoint.Neighbour{Slot: name}); n.Polls() {
+	if checkpoint.IsCursor(name) {
 		return "cursor"
 	}
 	return "slot"
