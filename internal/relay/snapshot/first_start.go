@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
@@ -16,6 +17,9 @@ import (
 	"github.com/walpost/walpost/slot"
 	"github.com/walpost/walpost/slot/catalog"
 )
+
+// streamStartTime is how long an instance may take from the end of its snapshot to the start of its stream.
+const streamStartTime = 30 * time.Second
 
 func (r *Reader) firstStart() catalog.FirstStart {
 	return catalog.FirstStart{Publication: r.Config.Postgres.Publication, Slot: r.Config.Postgres.Slot}
@@ -105,7 +109,7 @@ func (r *Reader) askUnlessUnpublished(ctx context.Context, conn *pgx.Conn, mode 
 	if unpublished {
 		return planSnapshot, nil
 	}
-	if holder, _ := pg.Holder(ctx, conn, pg.SnapshotLock+r.Config.Postgres.Slot); holder != "" { // the records are another instance's
+	if r.isPeerStarting(ctx, conn) { // the records are another instance's
 		return 0, r.inUse()
 	}
 	if now, err := slot.Inspect(ctx, conn, r.Config.Postgres.Slot); err != nil {
@@ -117,6 +121,15 @@ func (r *Reader) askUnlessUnpublished(ctx context.Context, conn *pgx.Conn, mode 
 		r.Log.Warn("cannot determine whether the topics of the outbox's rows have records", zap.Error(err))
 	}
 	return 0, question
+}
+
+// isPeerStarting reports whether another instance is taking the snapshot, or has just done so. That instance releases
+// the snapshot's lock before it acquires the slot, and without walpost's tables it leaves no trace in between.
+func (r *Reader) isPeerStarting(ctx context.Context, conn *pgx.Conn) bool {
+	if holder, _ := pg.Holder(ctx, conn, pg.SnapshotLock+r.Config.Postgres.Slot); holder != "" {
+		r.peerSeen = time.Now()
+	}
+	return time.Since(r.peerSeen) < streamStartTime
 }
 
 // areRowsUnpublished reports whether the topics of the tables' rows are known, and none has ever had a record.

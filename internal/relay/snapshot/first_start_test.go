@@ -65,3 +65,27 @@ func TestI6NoteThatCannotBeRemoved(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// TestPeerBetweenSnapshotAndStream checks that a replica gives another one time to acquire the slot after its snapshot.
+func TestPeerBetweenSnapshotAndStream(t *testing.T) {
+	t.Parallel()
+	r, conn := firstStartReader(t)
+	check := func(when string, want bool) {
+		t.Helper()
+		if got := r.isPeerStarting(t.Context(), conn); got != want {
+			t.Errorf("%s: got %t, want %t", when, got, want)
+		}
+	}
+	check("without a peer", false)
+
+	peer := testkit.Connect(t, conn.Config().ConnString())
+	_, err := peer.Exec(t.Context(), "select pg_advisory_lock("+slot.SnapshotLockSQL+")", r.Config.Postgres.Slot)
+	must.OK(t, err)
+	check("during the peer's snapshot", true)
+
+	testkit.ExecOn(t, peer, "select pg_advisory_unlock_all()")
+	check("just after the peer's snapshot", true)
+
+	r.peerSeen = r.peerSeen.Add(-streamStartTime)
+	check("when the peer has not started its stream in time", false)
+}

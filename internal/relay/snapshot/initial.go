@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
@@ -149,6 +150,9 @@ func (r *Reader) Initial(ctx context.Context) (_ relay.Initial, err error) {
 		i.Snapshot, err = r.openSnapshot(ctx, opt)
 	} else {
 		err = i.openWithSlot(ctx, opt, info.SystemID)
+	}
+	if errors.Is(err, catalog.ErrInUse) {
+		r.peerSeen = time.Now()
 	}
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
@@ -42,6 +43,7 @@ type Reader struct {
 	spare     pg.Spare        // of GrowingColumn
 	olderHint *problem.Remedy // how to decide on the rows from before the slot or cursor; empty: no decision is due
 	olderTold sync.Once
+	peerSeen  time.Time // when another instance last held the snapshot's lock
 }
 
 // Predecessor says where in Kafka an earlier publisher may have left events that come again, or is nil. Initial
