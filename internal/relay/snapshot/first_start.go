@@ -101,15 +101,19 @@ func (r *Reader) finishFirstStart(ctx context.Context, conn *pgx.Conn, info *slo
 // not create them. Its snapshot is owed if no topic of the tables' rows has ever had a record.
 func (r *Reader) askUnlessUnpublished(ctx context.Context, conn *pgx.Conn, mode string, info *slot.Info, left left) (plan, error) {
 	what, question := r.ask(ctx, conn, mode, left)
-	hasNoTables := left.snapshot == checkpoint.SnapshotUnknown && !left.forbidden
-	if !errors.Is(question, catalog.ErrUnfit) || !hasNoTables || info.Active || r.UsedTopics == nil || r.Outbox.Predecessor == nil {
+	if !errors.Is(question, catalog.ErrUnfit) || left.snapshot != checkpoint.SnapshotUnknown || info.Active {
 		return what, question
 	}
-	unpublished, err := r.areRowsUnpublished(ctx, conn)
+	sawPeer := r.isPeerStarting(ctx, conn) // a short snapshot can end while Kafka is read
+	var unpublished bool
+	var err error
+	if !left.forbidden && r.UsedTopics != nil && r.Outbox.Predecessor != nil {
+		unpublished, err = r.areRowsUnpublished(ctx, conn)
+	}
 	if unpublished {
 		return planSnapshot, nil
 	}
-	if r.isPeerStarting(ctx, conn) { // the records are another instance's
+	if sawPeer || r.isPeerStarting(ctx, conn) { // the records are another instance's
 		return 0, r.inUse()
 	}
 	if now, err := slot.Inspect(ctx, conn, r.Config.Postgres.Slot); err != nil {

@@ -70,22 +70,25 @@ func TestI6NoteThatCannotBeRemoved(t *testing.T) {
 func TestPeerBetweenSnapshotAndStream(t *testing.T) {
 	t.Parallel()
 	r, conn := firstStartReader(t)
-	check := func(when string, want bool) {
+	check := func(when string, want error) {
 		t.Helper()
-		if got := r.isPeerStarting(t.Context(), conn); got != want {
-			t.Errorf("%s: got %t, want %t", when, got, want)
+		for _, forbidden := range []bool{false, true} {
+			stored := left{snapshot: checkpoint.SnapshotUnknown, forbidden: forbidden}
+			if _, err := r.choose(t.Context(), conn, modeInitial, &slot.Info{Exists: true}, stored); !errors.Is(err, want) {
+				t.Errorf("%s, forbidden %t: got %v, want %v", when, forbidden, err, want)
+			}
 		}
 	}
-	check("without a peer", false)
+	check("without a peer", catalog.ErrUnfit)
 
 	peer := testkit.Connect(t, conn.Config().ConnString())
 	_, err := peer.Exec(t.Context(), "select pg_advisory_lock("+slot.SnapshotLockSQL+")", r.Config.Postgres.Slot)
 	must.OK(t, err)
-	check("during the peer's snapshot", true)
+	check("during the peer's snapshot", catalog.ErrInUse)
 
 	testkit.ExecOn(t, peer, "select pg_advisory_unlock_all()")
-	check("just after the peer's snapshot", true)
+	check("just after the peer's snapshot", catalog.ErrInUse)
 
 	r.peerSeen = r.peerSeen.Add(-streamStartTime)
-	check("when the peer has not started its stream in time", false)
+	check("when the peer has not started its stream in time", catalog.ErrUnfit)
 }

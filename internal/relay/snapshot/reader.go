@@ -43,7 +43,7 @@ type Reader struct {
 	spare     pg.Spare        // of GrowingColumn
 	olderHint *problem.Remedy // how to decide on the rows from before the slot or cursor; empty: no decision is due
 	olderTold sync.Once
-	peerSeen  time.Time // when another instance last held the snapshot's lock
+	peerSeen  time.Time // when the snapshot was last found in use by another session
 }
 
 // Predecessor says where in Kafka an earlier publisher may have left events that come again, or is nil. Initial
