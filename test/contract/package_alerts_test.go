@@ -35,6 +35,8 @@ func TestPackagesRaiseTheAlerts(t *testing.T) {
 		a := newArena(t, e)
 		consumer, metrics := a.consumeWithMetrics()
 		a.deliver(consumer, deposit("good", 1, oneDeposit))
+		// The lag is measured at intervals, so it can still count the event that has just been applied.
+		must.OK(t, consumer.await("the lag is 0", func() bool { return metrics.scrape().highest("lag_records") == 0 }))
 		a.requireAlerts(promtool, metrics.await("messages_total", "parked", "lag_records", "missing_topics", "attempts_total", "process_seconds_count"))
 		a.deliver(consumer, deposit("good", 1, oneDeposit), deposit("gap", 2, oneDeposit), deposit("failed", 1, "not JSON"))
 		must.OK(t, consumer.stop())
