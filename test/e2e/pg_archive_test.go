@@ -33,6 +33,9 @@ func TestI4IdleServerComesToRest(t *testing.T) {
 			testkit.Await(t, "the last row in the checkpoint", func() bool {
 				return query[bool](o, `select last_rows <> '{}' from walpost.checkpoint`)
 			})
+			// The relay's first periodic read would set hint bits on the pages of the set-up, and prune them.
+			// That writes WAL only once, but within the segments that are counted.
+			o.exec("vacuum")
 			o.exec("alter system set archive_timeout = 1")
 			o.exec("select pg_reload_conf()")
 
