@@ -1,6 +1,7 @@
 """One consumer's handlers, by event type, aggregate type and schema version."""
 
 import inspect
+import json
 from collections.abc import Collection
 from typing import NamedTuple
 
@@ -44,7 +45,7 @@ class Handlers:
     def add(self, route: Route, event_type: str, aggregate_type: str | None, schema_versions: Collection[int]) -> None:
         if inspect.isgeneratorfunction(route.handler) or inspect.isasyncgenfunction(route.handler):
             raise TypeError(f"the handler {route.handler!r} must not be a generator")
-        versions = self._routes.setdefault((event_type, aggregate_type), {})
+        versions = self._routes.setdefault((event_type, aggregate_type or None), {})
         for version in schema_versions:
             if version in versions:
                 other = versions[version].handler
@@ -56,12 +57,24 @@ class Handlers:
             for route in versions.values():
                 require_kind(route.handler, asynchronous)
 
-    def call(self, database: Database, event: Event, has_failed: bool) -> bool:
-        """Call the event's handler, and report whether it has one. An event that has failed must have one."""
-        versions = self._routes.get((event.type, event.aggregate_type)) or self._routes.get((event.type, None))
-        if versions is None:
-            self._ignore(event, has_failed)
-            return False
+    def to_json(self) -> str:
+        """Return the aggregate types of each event type, as the SQL functions take them. "" stands for any."""
+        types: dict[str, list[str]] = {}
+        for event_type, aggregate_type in self._routes:
+            types.setdefault(event_type, []).append(aggregate_type or "")
+        return json.dumps(types)
+
+    def has(self, event: Event) -> bool:
+        """Report whether a handler has the event's type, with any schema version."""
+        return bool(self._get_versions(event))
+
+    def call(self, database: Database, event: Event) -> None:
+        """Call the event's handler. An event without one fails, because only the database may ignore it."""
+        versions = self._get_versions(event)
+        if not versions and not event.type:
+            raise LookupError('the record has no event type: if its topic has only one, add "" to that handler')
+        if not versions:
+            raise LookupError(f"the event has failed before, and {event.type!r} has no handler: add one, or skip it")
         route = versions.get(event.schema_version)
         if route is None:
             raise LookupError(f"no handler reads schema version {event.schema_version} of {event.type!r}")
@@ -71,14 +84,13 @@ class Handlers:
             result = database.call(route.handler, event)
         if result is not None and any(is_lazy(result) for is_lazy in _LAZY_RESULTS):
             raise TypeError(f"the handler {route.handler!r} has returned a {type(result).__name__}, which never runs")
-        return True
 
-    def _ignore(self, event: Event, has_failed: bool) -> None:
-        if not event.type:
-            raise LookupError('the record has no event type: if its topic has only one, add "" to that handler')
-        if has_failed:
-            raise LookupError(f"the event has failed before, and {event.type!r} has no handler: add one, or skip it")
+    def log_ignored(self, event: Event) -> None:
+        """Log the type of an ignored event, once."""
         if event.type not in self._ignored and len(self._ignored) < _MAX_IGNORED_TYPES:
             self._ignored.add(event.type)
             message = "Consumer %s ignores the event type %r of %r, which has no handler"
             logger.warning(message, self._group, event.type, event.aggregate_type)
+
+    def _get_versions(self, event: Event) -> dict[int, Route]:
+        return self._routes.get((event.type, event.aggregate_type)) or self._routes.get((event.type, None), {})

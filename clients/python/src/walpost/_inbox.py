@@ -87,7 +87,8 @@ class Inbox:
                         raise TimeoutError("the consumer is stopping, or the batch takes too long")
                     if delivery.outcome == "apply" and delivery.event is not None:
                         sql.database.clear()
-                        handled += self._handlers.call(sql.database, delivery.event, delivery.reason == "failed")
+                        self._handlers.call(sql.database, delivery.event)
+                        handled += 1
         except Exception as error:
             logger.info("Consumer %s repeats a batch one by one: %s", self._settings.group, describe(error))
             self._recover()
@@ -122,10 +123,8 @@ class Inbox:
                 delivery = query(sql)
                 if delivery is not None and delivery.outcome == "apply" and delivery.event is not None:
                     handled = delivery.event
-                    if self._handlers.call(sql.database, handled, delivery.reason == "failed"):
-                        sql.database.probe()
-                    else:
-                        handled = None
+                    self._handlers.call(sql.database, handled)
+                    sql.database.probe()
         except Exception as error:
             if handled is None:
                 raise

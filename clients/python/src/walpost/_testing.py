@@ -63,6 +63,7 @@ class BaseTester(ABC):
 
         A handler's exception is raised, and the event is not parked.
         """
+        handlers = consumer._handlers
         sql = Functions(self._get_database(consumer), consumer._settings)
         with sql.database.transaction():
             sql.require_version()
@@ -71,8 +72,11 @@ class BaseTester(ABC):
             with sql.database.transaction():
                 delivery = query()
                 if delivery is not None and delivery.outcome == "apply" and delivery.event is not None:
-                    if not consumer._handlers.call(sql.database, delivery.event, delivery.reason == "failed"):
+                    # A test has no other instance, so the types that Django's migrate has stored do not count.
+                    if delivery.event.type and delivery.reason != "failed" and not handlers.has(delivery.event):
+                        handlers.log_ignored(delivery.event)
                         return delivery._replace(outcome="ignored")
+                    handlers.call(sql.database, delivery.event)
                     sql.database.query(_CHECK_CONSTRAINTS)
                 return delivery
 
