@@ -237,7 +237,7 @@ func TestFS(t *testing.T) {
 		t.Fatal(err)
 	}
 	names, err := fs.Glob(files, "*.up.sql")
-	want := "00001_walpost_guard.up.sql 00002_walpost_outbox.up.sql 00003_walpost_counter.up.sql 00004_walpost_consumer.up.sql 00005_walpost_consumer_2.up.sql 00006_walpost_consumer_3.up.sql 00007_walpost_consumer_4.up.sql 00008_walpost_consumer_5.up.sql 00009_walpost_consumer_6.up.sql 00010_walpost_consumer_7.up.sql 00011_walpost_consumer_8.up.sql 00012_walpost_consumer_9.up.sql 00013_walpost_consumer_10.up.sql 00014_walpost_consumer_11.up.sql 00015_walpost_consumer_12.up.sql 00016_walpost_consumer_13.up.sql 00017_walpost_consumer_14.up.sql 00018_walpost_consumer_15.up.sql"
+	want := "00001_walpost_guard.up.sql 00002_walpost_outbox.up.sql 00003_walpost_counter.up.sql 00004_walpost_consumer.up.sql 00005_walpost_consumer_2.up.sql 00006_walpost_consumer_3.up.sql 00007_walpost_consumer_4.up.sql 00008_walpost_consumer_5.up.sql 00009_walpost_consumer_6.up.sql 00010_walpost_consumer_7.up.sql 00011_walpost_consumer_8.up.sql 00012_walpost_consumer_9.up.sql 00013_walpost_consumer_10.up.sql 00014_walpost_consumer_11.up.sql 00015_walpost_consumer_12.up.sql 00016_walpost_consumer_13.up.sql 00017_walpost_consumer_14.up.sql 00018_walpost_consumer_15.up.sql 00019_walpost_consumer_16.up.sql"
 	if got := strings.Join(names, " "); err != nil || got != want {
 		t.Errorf("got %s, %v", got, err)
 	}

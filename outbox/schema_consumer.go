@@ -26,12 +26,13 @@ var consumerTableFiles = [...]string{
 	13: "consumer_13",
 	14: "consumer_14",
 	15: "",
+	16: "consumer_16",
 }
 
 // consumerFunctionFiles hold the current functions and views, which the newest step creates or replaces.
 var consumerFunctionFiles = []string{
-	"consumer_read", "consumer_receive", "consumer_release", "consumer_bookmark", "consumer_single",
-	"consumer_repair", "consumer_upkeep", "consumer_grants",
+	"consumer_superseded", "consumer_read", "consumer_handlers", "consumer_receive", "consumer_release", "consumer_bookmark",
+	"consumer_single", "consumer_repair", "consumer_upkeep", "consumer_grants",
 }
 
 const (

@@ -9,7 +9,7 @@ begin
      where model.proname = 'receive_record' and model.prorettype = pg_typeof(null::{schema}walpost_event) and other.proacl is not null
        and (starts_with(other.proname, 'walpost_')
             or other.proname in ('retry_events', 'skip_event', 'open_partition', 'receive_next', 'check_bookmark',
-                                 'try_open_partition', 'receive_one', 'retry_one', 'receive_batch'))
+                                 'try_open_partition', 'receive_one', 'retry_one', 'receive_batch', 'store_handlers'))
   loop
     execute statement;
   end loop;

@@ -198,11 +198,14 @@ begin
   on conflict do nothing;
 end $$;
 
--- walpost_resolve records the outcome of a parked event.
+-- walpost_resolve records the outcome of a parked event. An ignored event whose type had a handler gets the reason unhandled,
+-- also if it has only waited for an earlier event.
 create or replace function {schema}walpost_resolve(e {schema}parked_events, outcome text) returns void language plpgsql as $$
 begin
   update {schema}parked_events
-     set resolved_at = now(), resolved_by = session_user, resolution = case outcome when 'apply' then 'applied' else outcome end
+     set resolved_at = now(), resolved_by = session_user, resolution = case outcome when 'apply' then 'applied' else outcome end,
+         reason = case when outcome = 'ignored' and {schema}walpost_type_state(consumer, event_type, aggregate_type) = 'retired'
+                       then 'unhandled' else reason end
    where consumer = e.consumer and event_id = e.event_id;
 end $$;
 
@@ -223,8 +226,9 @@ begin
 end $$;
 
 -- walpost_receive decides on a record's event, stores the result, and returns the record's row.
-create or replace function {schema}walpost_receive(e {schema}parked_events, header_names text[], header_values bytea[], from_beginning boolean)
-returns {schema}walpost_event language plpgsql as $$
+create or replace function {schema}walpost_receive(
+  e {schema}parked_events, header_names text[], header_values bytea[], from_beginning boolean, handlers jsonb default null
+) returns {schema}walpost_event language plpgsql as $$
 declare
   decision record;
 begin
@@ -232,11 +236,17 @@ begin
     return {schema}walpost_result('tombstone', e, null, null);
   end if;
   decision := {schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning);
-  if decision.verdict = 'apply' and e.aggregate_version is not null then
+  if decision.verdict = 'apply' and not {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
+    if decision.parked_as is not null then
+      select attempts into e.attempts from {schema}parked_events where consumer = e.consumer and event_id = e.event_id;
+    end if;
+    decision.verdict := {schema}walpost_decide_handler(e, handlers);
+  end if;
+  if decision.verdict in ('apply', 'ignored') and e.aggregate_version is not null then
     update {schema}consumer_positions p set version = e.aggregate_version, updated_at = now()
      where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
   end if;
-  if decision.verdict in ('apply', 'stale', 'duplicate') then
+  if decision.verdict in ('apply', 'ignored', 'stale', 'duplicate') then
     if decision.parked_as is not null and decision.verdict <> 'duplicate' then
       perform {schema}walpost_resolve(e, decision.verdict);
       select reason, attempts into e.reason, e.attempts from {schema}parked_events where consumer = e.consumer and event_id = e.event_id;
@@ -252,6 +262,11 @@ begin
     e.next_attempt_at := 'infinity';
   end if;
   perform {schema}walpost_park(e, header_names, header_values);
+  if decision.verdict = 'unhandled' then
+    delete from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
+    perform {schema}walpost_await_handler(e);
+    e.reason := 'unhandled';
+  end if;
   return {schema}walpost_result('gap', e, header_names, header_values);
 end $$;
 
@@ -305,7 +320,8 @@ create or replace function {schema}park_record(
 ) returns void language plpgsql set jit = off set enable_seqscan = off as $$
 #variable_conflict use_variable
 declare
-  e {schema}parked_events;
+  first_wait constant interval := '5 seconds';
+  e          {schema}parked_events;
 begin
   perform {schema}walpost_check_call(consumer);
   if exists (select from {schema}processed_events p
@@ -327,7 +343,7 @@ begin
   end if;
   update {schema}parked_events p -- finds no row if another instance has applied the event meanwhile
      set reason = 'failed', error = left(coalesce(why, ''), 2000), attempts = p.attempts + 1, begun = 0,
-         next_attempt_at = now() + least(greatest(now() - p.parked_at, interval '1 minute'), interval '1 hour')
-   where p.consumer = consumer and p.event_id = event_id and p.reason in ('gap', 'held', 'failed')
+         next_attempt_at = now() + least(first_wait * 2 ^ least(p.attempts, 10), greatest(now() - p.parked_at, first_wait), interval '1 hour')
+   where p.consumer = consumer and p.event_id = event_id and p.reason in ('gap', 'held', 'failed', 'unhandled')
      and (p.resolved_at is null) is true; -- rules out the partial indexes, which look empty while the statistics are stale
 end $$;

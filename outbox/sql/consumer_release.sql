@@ -7,8 +7,9 @@ $$;
 -- walpost_lock_next locks the next parked event of e's aggregate, or returns null if that is not ready or another instance has it.
 -- An event without a version follows all that were parked before it; the others follow only lower versions, except the first.
 -- from_seq and from_version skip the events of either kind that this transaction has released.
-create or replace function {schema}walpost_lock_next(e {schema}parked_events, retrying boolean, from_seq bigint, from_version bigint)
-returns {schema}parked_events language plpgsql as $$
+create or replace function {schema}walpost_lock_next(
+  e {schema}parked_events, retrying boolean, from_seq bigint, from_version bigint, handlers jsonb default null
+) returns {schema}parked_events language plpgsql as $$
 declare
   candidates uuid[];
   candidate  uuid;
@@ -35,16 +36,23 @@ begin
   end if;
   foreach candidate in array array_remove(candidates, null) loop
     select * into head from {schema}parked_events where consumer = e.consumer and event_id = candidate for update skip locked;
-    if head.resolved_at is null and (head.reason in ('gap', 'held') or retrying and head.reason = 'failed' and head.next_attempt_at <= now()) then
+    continue when not found or head.resolved_at is not null;
+    if head.reason in ('gap', 'held') then
+      return head;
+    elsif retrying and head.next_attempt_at <= now() and (head.reason = 'failed' or head.reason = 'unhandled' and handlers is not null) then
+      continue when {schema}walpost_decide_handler(head, handlers) = 'unhandled';
       return head;
     end if;
   end loop;
   return null;
 end $$;
 
--- walpost_decide_parked decides on an aggregate's next parked event: apply, duplicate, stale, or gap if it must go on waiting.
--- It records the id of an event that is to be applied.
-create or replace function {schema}walpost_decide_parked(e {schema}parked_events, reached bigint) returns text language plpgsql as $$
+-- walpost_decide_parked decides on an aggregate's next parked event: apply, ignored, duplicate, stale, unhandled, or gap
+-- if it must go on waiting. It records the id of an event that is to be applied or ignored.
+create or replace function {schema}walpost_decide_parked(e {schema}parked_events, reached bigint, handlers jsonb default null)
+returns text language plpgsql as $$
+declare
+  verdict text;
 begin
   if reached < e.aggregate_version - 1 then
     return 'gap';
@@ -52,18 +60,23 @@ begin
     perform from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
     return case when found then 'duplicate' else 'stale' end;
   end if;
+  verdict := {schema}walpost_decide_handler(e, handlers);
+  if verdict = 'unhandled' then
+    return verdict;
+  end if;
   insert into {schema}processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
   if found then
-    return 'apply';
+    return verdict;
   elsif e.aggregate_version is null then
     return 'duplicate';
   end if;
-  return case e.reason when 'gap' then 'apply' else 'gap' end; -- a reused id waits until continue_at sets the reason gap
+  -- A reused id waits until continue_at sets the reason gap, which can then turn into unhandled.
+  return case when e.reason in ('gap', 'unhandled') then verdict else 'gap' end;
 end $$;
 
 -- walpost_release_up_to resolves and returns the parked events of e's aggregate in order, as far as they are ready. After room
 -- events or 16 MiB, which the caller holds in memory, the next event only becomes due, and its row has that outcome.
-create or replace function {schema}walpost_release_up_to(e {schema}parked_events, retrying boolean, room integer)
+create or replace function {schema}walpost_release_up_to(e {schema}parked_events, retrying boolean, room integer, handlers jsonb default null)
 returns setof {schema}walpost_event language plpgsql as $$
 declare
   head         {schema}parked_events;
@@ -75,7 +88,7 @@ declare
   bytes        bigint := 0;
 begin
   loop
-    head := {schema}walpost_lock_next(e, retrying, from_seq, from_version);
+    head := {schema}walpost_lock_next(e, retrying, from_seq, from_version, handlers);
     exit when head.event_id is null;
     if head.aggregate_version is null then
       from_seq := head.seq;
@@ -92,10 +105,20 @@ begin
     end if;
     released := released + 1;
     bytes := bytes + coalesce(octet_length(head.key), 0) + coalesce(octet_length(head.value), 0) + octet_length(head.headers::text);
-    outcome := {schema}walpost_decide_parked(head, reached);
+    outcome := {schema}walpost_decide_parked(head, reached, handlers);
     exit when outcome = 'gap';
+    if outcome = 'unhandled' then
+      perform {schema}walpost_await_handler(head);
+      head.reason := outcome;
+      head.attempts := 0; -- the row names the reason for which the event stays parked
+      return next {schema}walpost_result('gap', head, null, null);
+      exit;
+    end if;
     reached := greatest(reached, head.aggregate_version);
     perform {schema}walpost_resolve(head, outcome);
+    if outcome = 'ignored' then
+      select reason into head.reason from {schema}parked_events where consumer = e.consumer and event_id = head.event_id;
+    end if;
     return next (select {schema}walpost_result(outcome, head, array_agg(h->>'k' order by n), array_agg(decode(h->>'v', 'base64') order by n))
                    from jsonb_array_elements(head.headers) with ordinality as header (h, n));
   end loop;
@@ -118,9 +141,9 @@ end $$;
 -- walpost_due lists the parked events whose next attempt is due, and whether a missing version or an earlier event blocks them.
 -- The planner inlines it. "offset 0" keeps each subquery a lookup of one row.
 create or replace function {schema}walpost_due(for_consumer text, ignore_versions boolean)
-returns table (event_id uuid, aggregate_type text, aggregate_id text, reason text, next_attempt_at timestamptz, blocked boolean)
+returns table (event_id uuid, event_type text, aggregate_type text, aggregate_id text, reason text, next_attempt_at timestamptz, blocked boolean)
 language sql stable as $$
-  select e.event_id, e.aggregate_type, e.aggregate_id, e.reason, e.next_attempt_at,
+  select e.event_id, e.event_type, e.aggregate_type, e.aggregate_id, e.reason, e.next_attempt_at,
          case when e.aggregate_version is null or ignore_versions then e.aggregate_id <> '' and exists (
            select from {schema}parked_events o
             where (o.consumer, o.aggregate_type, o.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
@@ -176,23 +199,34 @@ end $$;
 -- walpost_retry releases the events of one aggregate that is due, or only the first of them. It has no rows if none is due.
 -- Its query finds candidates, and the release decides. The loop usually ends at its first row, so the settings
 -- keep the planner from preparing to read all rows. Of the waiting events, those that a repair has just made due come first.
-create or replace function {schema}walpost_retry(consumer text, only_first boolean) returns setof {schema}walpost_event language plpgsql rows 1
+create or replace function {schema}walpost_retry(consumer text, only_first boolean, handlers jsonb default null)
+returns setof {schema}walpost_event language plpgsql rows 1
 set jit = off set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off as $$
 declare
-  e {schema}parked_events;
+  e      {schema}parked_events;
+  stored jsonb;
 begin
   perform {schema}walpost_check_call(consumer);
   e.consumer := consumer;
+  if handlers is not null then
+    select g.handlers into stored from {schema}consumer_groups g where g.consumer = e.consumer;
+  end if;
   for e.aggregate_type, e.aggregate_id, e.event_id in
-    (select aggregate_type, aggregate_id, event_id from {schema}walpost_due(consumer, false)
-      where reason = 'failed' and not blocked order by next_attempt_at)
+    with ready as not materialized (
+      select *, {schema}walpost_has_handler(handlers, event_type, aggregate_type)
+                or ({schema}walpost_seconds_left(stored, event_type, aggregate_type) > 0) is not true as takeable
+        from {schema}walpost_due(consumer, false) where not blocked
+    )
+    (select aggregate_type, aggregate_id, event_id from ready where reason = 'failed' and takeable order by next_attempt_at)
     union all
-    (select aggregate_type, aggregate_id, event_id from {schema}walpost_due(consumer, false)
-      where reason in ('gap', 'held') and not blocked order by next_attempt_at desc)
+    (select aggregate_type, aggregate_id, event_id from ready where reason in ('gap', 'held') order by next_attempt_at desc)
+    union all
+    (select aggregate_type, aggregate_id, event_id from ready
+      where reason = 'unhandled' and handlers is not null and takeable order by next_attempt_at)
   loop
     perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(consumer));
     if only_first then
-      return query select * from {schema}walpost_release_up_to(e, retrying => true, room => 1);
+      return query select * from {schema}walpost_release_up_to(e, retrying => true, room => 1, handlers => handlers);
     else
       return query select * from {schema}walpost_release(e, retrying => true);
     end if;

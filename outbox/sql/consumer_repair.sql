@@ -20,9 +20,7 @@ begin
   select * into e from {schema}parked_events where consumer = name and event_id = id for update;
   if not found then
     raise no_data_found using
-      message = format('consumer %L has no parked event %L. If its handler fails, it may still be retried until RetryFor has passed', name, id),
-      hint = 'To park a failing event sooner, restart the Go consumer with a shorter RetryFor. '
-             'Otherwise check the name and the id: select * from consumer_failures';
+      message = format('consumer %L has no parked event %L', name, id), hint = 'Check the name and the id: select * from consumer_failures';
   end if;
   return e;
 end $$;
@@ -34,6 +32,8 @@ begin
     raise warning 'event % is already resolved: %', e.event_id, e.resolution;
   elsif e.reason in ('gap', 'held') then
     raise warning 'event % has not failed: it waits for an earlier event of its aggregate', e.event_id;
+  elsif e.reason = 'unhandled' then
+    raise warning 'event % waits for an instance that has a handler for its type', e.event_id;
   elsif e.next_attempt_at = 'infinity' then
     raise warning 'event % is never retried: %', e.event_id, e.error using hint = 'Apply it with continue_at, or call skip_event.';
   else
@@ -139,7 +139,10 @@ begin
   if e.resolved_at is not null then
     raise no_data_found using message = format('event %s is already resolved: %s', event_id, e.resolution);
   end if;
-  if e.reason <> 'too_old' then
+  if e.reason = 'unhandled' then
+    raise object_not_in_prerequisite_state using message = format('event %s waits for an instance that has a handler for its type', event_id),
+      hint = 'Start an instance with that handler. Without one, the running instances ignore the event after five minutes.';
+  elsif e.reason <> 'too_old' then
     perform {schema}walpost_claim_head(e, ignore_versions);
   end if;
   perform {schema}walpost_resolve(e, 'discarded: ' || left(why, 2000));
@@ -175,7 +178,7 @@ begin
   loop
     perform {schema}walpost_resolve(earlier, 'discarded: the aggregate goes on at ' || at_event);
   end loop;
-  update {schema}parked_events set reason = 'gap', next_attempt_at = now(), begun = 0
+  update {schema}parked_events set reason = case reason when 'unhandled' then reason else 'gap' end, next_attempt_at = now(), begun = 0
    where consumer = for_consumer and event_id = at_event and (resolved_at is null) is true;
 end $$;
 

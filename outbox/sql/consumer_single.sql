@@ -3,7 +3,7 @@
 create or replace function {schema}receive_one(
   consumer text, "position" bigint, topic text, partition integer, "offset" bigint, key bytea, value bytea,
   header_names text[], header_values bytea[], record_time timestamptz,
-  from_beginning boolean default true, any_id boolean default false
+  from_beginning boolean default true, any_id boolean default false, handlers jsonb default null
 ) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
 declare
   e        {schema}parked_events;
@@ -14,7 +14,7 @@ begin
     perform {schema}walpost_move_bookmark(consumer, topic, partition, "position", "offset", "offset");
   end if;
   e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
-  received := {schema}walpost_receive(e, header_names, header_values, from_beginning);
+  received := {schema}walpost_receive(e, header_names, header_values, from_beginning, handlers);
   return next received;
   if {schema}walpost_may_release(e, received.outcome) then
     return query select * from {schema}walpost_release_up_to(e, retrying => false, room => 0);
@@ -23,21 +23,21 @@ end $$;
 
 -- retry_one releases one parked event, and returns rows as receive_one does. That event is the next of the given event's aggregate,
 -- or without an id of any aggregate that is due. There are no rows if no such event is ready, or if another instance has it.
-create or replace function {schema}retry_one(consumer text, event_id uuid default null)
+create or replace function {schema}retry_one(consumer text, event_id uuid default null, handlers jsonb default null)
 returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
 #variable_conflict use_variable
 declare
   e {schema}parked_events;
 begin
   if event_id is null then
-    return query select * from {schema}walpost_retry(consumer, only_first => true);
+    return query select * from {schema}walpost_retry(consumer, only_first => true, handlers => handlers);
     return;
   end if;
   perform {schema}walpost_check_call(consumer);
   select p.consumer, p.event_id, p.aggregate_type, p.aggregate_id into e.consumer, e.event_id, e.aggregate_type, e.aggregate_id
     from {schema}parked_events p where p.consumer = consumer and p.event_id = event_id;
   perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(consumer));
-  return query select * from {schema}walpost_release_up_to(e, retrying => true, room => 1);
+  return query select * from {schema}walpost_release_up_to(e, retrying => true, room => 1, handlers => handlers);
 end $$;
 
 -- receive_batch is receive_one for consecutive records of a partition, and has one row for each. The arrays of the headers
@@ -45,7 +45,7 @@ end $$;
 create or replace function {schema}receive_batch(
   consumer text, "position" bigint, topic text, partition integer, offsets bigint[], keys bytea[], payloads bytea[],
   header_counts integer[], header_names text[], header_values bytea[], record_millis bigint[],
-  from_beginning boolean default true, any_id boolean default false
+  from_beginning boolean default true, any_id boolean default false, handlers jsonb default null
 ) returns setof {schema}walpost_event language plpgsql set jit = off set enable_seqscan = off as $$
 declare
   passed   integer := 0; -- the headers of the earlier records
@@ -72,7 +72,7 @@ begin
     passed := passed + header_counts[i];
     e := {schema}walpost_read_record(consumer, topic, partition, offsets[i], keys[i], payloads[i], names, contents,
       to_timestamp(nullif(record_millis[i], -1) / 1000.0), any_id);
-    received := {schema}walpost_receive(e, names, contents, from_beginning);
+    received := {schema}walpost_receive(e, names, contents, from_beginning, handlers);
     blocked := received.outcome = 'gap';
     if not blocked and {schema}walpost_may_release(e, received.outcome) then
       blocked := exists (select from {schema}walpost_release_up_to(e, retrying => false, room => 0));

@@ -61,8 +61,8 @@ create or replace view {schema}consumer_health as
 select consumer, reason, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds
   from {schema}parked_events where resolved_at is null group by consumer, reason;
 
--- consumer_failures groups the events that have had no effect: the unresolved parked events, and the stale events of the
--- last day that have not been applied since.
+-- consumer_failures groups the events that have had no effect: the unresolved parked events, and of the last day the stale
+-- events that have not been applied since, and the events that were ignored after their handler had been removed.
 create or replace view {schema}consumer_failures as
 select consumer, reason, event_type, error, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds,
        (array_agg(event_id order by seq))[1] as example_id
@@ -72,6 +72,9 @@ select consumer, reason, event_type, error, count(*) as events, extract(epoch fr
           from {schema}parked_events e
          where resolution = 'stale' and resolved_at > now() - interval '1 day'
            and not exists (select from {schema}processed_events p where (p.consumer, p.event_id) = (e.consumer, e.event_id) offset 0)
+        union all
+        select consumer, 'ignored', event_type, 'no instance had a handler for its type any longer', parked_at, event_id, seq
+          from {schema}parked_events where resolution = 'ignored' and reason = 'unhandled' and resolved_at > now() - interval '1 day'
        ) failures
  group by consumer, reason, event_type, error;
 

@@ -1,5 +1,5 @@
 -- Generated from outbox/sql. Do not edit.
--- The tables that let a consumer apply each event once, version 15. Run this script in the database
+-- The tables that let a consumer apply each event once, version 16. Run this script in the database
 -- that each consumer writes to, which need not be the outbox database. It is safe to run again.
 --
 -- The tables and functions go into the first schema of the search path, and need that path. After
@@ -23,7 +23,7 @@ begin
 do $walpost__$ declare callers_timeout text := current_setting('lock_timeout'); begin
 -- A newer version's functions also serve older consumers.
 if exists (select from pg_proc join pg_class on relnamespace = pronamespace
-            where pg_class.oid = to_regclass('processed_events') and proname = 'walpost_version_16') then
+            where pg_class.oid = to_regclass('processed_events') and proname = 'walpost_version_17') then
   return;
 end if;
 
@@ -198,6 +198,38 @@ create or replace function {schema}walpost_version_13() returns void language sq
 alter table {schema}consumer_starts add column if not exists began_late boolean not null default false;
 -- This function is never called. It is created last, and so marks its version as complete.
 create or replace function {schema}walpost_version_14() returns void language sql as '';
+-- This function is never called. It is created last, and so marks its version as complete.
+create or replace function {schema}walpost_version_15() returns void language sql as '';
+-- The stored rows meet the narrower check, so they are not read again.
+alter table {schema}parked_events drop constraint if exists parked_events_reason_check,
+  add constraint parked_events_reason_check check (reason in ('gap', 'failed', 'crash', 'held', 'too_old', 'unhandled')) not valid;
+create index if not exists parked_events_unhandled_idx on {schema}parked_events (consumer, next_attempt_at)
+ where resolved_at is null and reason = 'unhandled';
+create index if not exists parked_events_ignored_idx on {schema}parked_events (consumer, resolved_at)
+ where resolution = 'ignored' and reason = 'unhandled';
+-- handlers has the seconds for which events still wait for a handler, by event type and aggregate type, as of handlers_at.
+-- A repeated run takes no lock, because consumers read this table both before and after parked_events.
+do $$ begin
+  if not exists (select from pg_attribute where attname = 'handlers' and attrelid = (
+                   select typrelid from pg_type where oid = pg_typeof(null::{schema}consumer_groups))) then
+    alter table {schema}consumer_groups add column handlers jsonb not null default '{}', add column handlers_at timestamptz;
+  end if;
+end $$;
+-- These functions cannot be replaced in place, because they have gained an argument or a column. Their callers need no change.
+do $$
+declare
+  superseded regprocedure;
+begin
+  for superseded in
+    select oid from pg_proc
+     where pronamespace = (select typnamespace from pg_type where oid = pg_typeof(null::{schema}walpost_event))
+       and proname in ('receive_one', 'receive_batch', 'retry_one', 'walpost_receive', 'walpost_lock_next',
+                       'walpost_decide_parked', 'walpost_release_up_to', 'walpost_retry', 'walpost_due')
+       and proargnames[1] in ('consumer', 'for_consumer', 'e') and not proargnames && '{handlers,event_type}'
+  loop
+    execute format('drop function %s', superseded);
+  end loop;
+end $$;
 -- walpost_valid_utf8 replaces the bytes that are not UTF-8 with U+FFFD: each byte, or each run of them.
 -- Like all functions whose names begin with walpost_, it is a step of receive_record and its companions.
 create or replace function {schema}walpost_valid_utf8(bytes bytea, each_byte boolean) returns bytea language sql strict as $$
@@ -438,6 +470,91 @@ begin
   end if;
   raise invalid_parameter_value using message = format('record at %s/%s offset %s: %s', topic, partition, "offset", fault);
 end $$;
+-- walpost_check_handlers refuses anything but an object that has an array of aggregate types for each event type.
+create or replace function {schema}walpost_check_handlers(handlers jsonb) returns void language plpgsql as $$
+begin
+  if jsonb_typeof(handlers) is distinct from 'object' or handlers @? 'strict $.* ? (@.type() != "array")'
+     or handlers @? 'strict $.*[*] ? (@.type() != "string")' then
+    raise invalid_parameter_value using message = 'handlers must be a JSON object with an array of aggregate types for each event type',
+      hint = 'Pass a value such as {"OrderPlaced": ["order"], "Paid": [""]}, in which "" stands for any aggregate type.';
+  end if;
+end $$;
+-- store_handlers makes the events of an instance's handlers wait for a handler for the next keep, and charges the time since
+-- the last call to the other stored types. A long pause is not charged, because no instance may have been running.
+-- An expired type is kept for a day, so that its ignored events can be reported.
+create or replace function {schema}store_handlers(consumer text, kafka_group text, handlers jsonb, keep interval default '5 minutes')
+returns void language plpgsql as $$
+#variable_conflict use_variable
+declare
+  longest_pause constant interval := '2 minutes';
+  remembered    constant numeric := 24 * 60 * 60;
+  stored        jsonb;
+  pause         interval;
+begin
+  perform {schema}walpost_check_handlers(handlers);
+  if (btrim(consumer) <> '' and octet_length(consumer) <= 255 and kafka_group <> '' and keep >= '0') is not true then
+    raise invalid_parameter_value using message = 'store_handlers needs a consumer''s name of 1 to 255 bytes, a group, and a keep that is not negative';
+  end if;
+  insert into {schema}consumer_groups (consumer, kafka_group) values (consumer, kafka_group) on conflict do nothing;
+  select g.handlers, greatest(now() - g.handlers_at, '0') into stored, pause
+    from {schema}consumer_groups g where g.consumer = consumer for update;
+  update {schema}consumer_groups g set handlers_at = greatest(g.handlers_at, now()), handlers = (
+    with former as (
+      select types.key as event_type, aggregates.key as aggregate_type,
+             aggregates.value::numeric - case when pause > longest_pause then 0 else extract(epoch from pause) end as seconds
+        from jsonb_each(stored) types, jsonb_each(types.value) aggregates
+    ), renewed as (
+      select distinct types.key as event_type, aggregate_type, extract(epoch from keep) as seconds
+        from jsonb_each(handlers) types, jsonb_array_elements_text(types.value) aggregate_type
+    ), merged as (
+      select event_type, jsonb_object_agg(aggregate_type, coalesce(renewed.seconds, former.seconds)) as aggregates
+        from former full join renewed using (event_type, aggregate_type)
+       where coalesce(renewed.seconds, former.seconds) > -remembered group by event_type
+    )
+    select coalesce(jsonb_object_agg(event_type, aggregates), '{}') from merged)
+   where g.consumer = consumer;
+end $$;
+-- walpost_has_handler is true if an instance's handlers include one for the event. A caller that passes none takes every event.
+create or replace function {schema}walpost_has_handler(handlers jsonb, event_type text, aggregate_type text)
+returns boolean language sql immutable as $$
+  select handlers is null or (handlers -> event_type ?| array['', aggregate_type]) is true
+$$;
+-- walpost_seconds_left returns for how long an event waits for a handler, by the column consumer_groups.handlers.
+-- The result is not positive if the event's type has expired, and null if it is not stored.
+create or replace function {schema}walpost_seconds_left(stored jsonb, event_type text, aggregate_type text)
+returns numeric language sql immutable as $$
+  select greatest((stored -> event_type -> '')::numeric, (stored -> event_type -> aggregate_type)::numeric)
+$$;
+-- walpost_type_state returns handled if some instance has lately had a handler for the event, retired if one had
+-- within the last day, and otherwise unknown.
+create or replace function {schema}walpost_type_state(consumer text, event_type text, aggregate_type text)
+returns text language plpgsql stable as $$
+#variable_conflict use_variable
+declare
+  seconds numeric;
+begin
+  select {schema}walpost_seconds_left(g.handlers, event_type, aggregate_type) into seconds
+    from {schema}consumer_groups g where g.consumer = consumer;
+  return case when seconds > 0 then 'handled' when seconds <= 0 then 'retired' else 'unknown' end;
+end $$;
+-- walpost_decide_handler decides on an event that is next in its aggregate: apply, ignored, or unhandled if another instance
+-- has its handler. An event without a type, or one that has failed, is never ignored: the caller fails it.
+create or replace function {schema}walpost_decide_handler(e {schema}parked_events, handlers jsonb) returns text language plpgsql as $$
+begin
+  if {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
+    return 'apply';
+  end if;
+  perform {schema}walpost_check_handlers(handlers); -- a malformed list must not cause events to be ignored
+  if {schema}walpost_type_state(e.consumer, e.event_type, e.aggregate_type) = 'handled' then
+    return 'unhandled';
+  end if;
+  return case when e.event_type = '' or e.attempts > 0 or e.reason = 'failed' then 'apply' else 'ignored' end;
+end $$;
+-- walpost_await_handler leaves a parked event to the instances that have its handler.
+create or replace function {schema}walpost_await_handler(e {schema}parked_events) returns void language plpgsql as $$
+begin
+  update {schema}parked_events set reason = 'unhandled', next_attempt_at = now() where consumer = e.consumer and event_id = e.event_id;
+end $$;
 -- walpost_result returns the row that the caller gets for an event. The reason of an event that has ever failed is failed,
 -- also after a repair has changed the stored one.
 create or replace function {schema}walpost_result(outcome text, e {schema}parked_events, header_names text[], header_values bytea[])
@@ -627,11 +744,14 @@ begin
     e.reason, coalesce(e.error, ''), coalesce(e.next_attempt_at, now() + interval '1 minute'))
   on conflict do nothing;
 end $$;
--- walpost_resolve records the outcome of a parked event.
+-- walpost_resolve records the outcome of a parked event. An ignored event whose type had a handler gets the reason unhandled,
+-- also if it has only waited for an earlier event.
 create or replace function {schema}walpost_resolve(e {schema}parked_events, outcome text) returns void language plpgsql as $$
 begin
   update {schema}parked_events
-     set resolved_at = now(), resolved_by = session_user, resolution = case outcome when 'apply' then 'applied' else outcome end
+     set resolved_at = now(), resolved_by = session_user, resolution = case outcome when 'apply' then 'applied' else outcome end,
+         reason = case when outcome = 'ignored' and {schema}walpost_type_state(consumer, event_type, aggregate_type) = 'retired'
+                       then 'unhandled' else reason end
    where consumer = e.consumer and event_id = e.event_id;
 end $$;
 -- walpost_keep_stale stores a stale event as a resolved row, unless it has a row or a sweep may have deleted its id.
@@ -650,8 +770,9 @@ begin
   perform {schema}walpost_resolve(e, 'stale');
 end $$;
 -- walpost_receive decides on a record's event, stores the result, and returns the record's row.
-create or replace function {schema}walpost_receive(e {schema}parked_events, header_names text[], header_values bytea[], from_beginning boolean)
-returns {schema}walpost_event language plpgsql as $$
+create or replace function {schema}walpost_receive(
+  e {schema}parked_events, header_names text[], header_values bytea[], from_beginning boolean, handlers jsonb default null
+) returns {schema}walpost_event language plpgsql as $$
 declare
   decision record;
 begin
@@ -659,11 +780,17 @@ begin
     return {schema}walpost_result('tombstone', e, null, null);
   end if;
   decision := {schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning);
-  if decision.verdict = 'apply' and e.aggregate_version is not null then
+  if decision.verdict = 'apply' and not {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
+    if decision.parked_as is not null then
+      select attempts into e.attempts from {schema}parked_events where consumer = e.consumer and event_id = e.event_id;
+    end if;
+    decision.verdict := {schema}walpost_decide_handler(e, handlers);
+  end if;
+  if decision.verdict in ('apply', 'ignored') and e.aggregate_version is not null then
     update {schema}consumer_positions p set version = e.aggregate_version, updated_at = now()
      where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id);
   end if;
-  if decision.verdict in ('apply', 'stale', 'duplicate') then
+  if decision.verdict in ('apply', 'ignored', 'stale', 'duplicate') then
     if decision.parked_as is not null and decision.verdict <> 'duplicate' then
       perform {schema}walpost_resolve(e, decision.verdict);
       select reason, attempts into e.reason, e.attempts from {schema}parked_events where consumer = e.consumer and event_id = e.event_id;
@@ -679,6 +806,11 @@ begin
     e.next_attempt_at := 'infinity';
   end if;
   perform {schema}walpost_park(e, header_names, header_values);
+  if decision.verdict = 'unhandled' then
+    delete from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
+    perform {schema}walpost_await_handler(e);
+    e.reason := 'unhandled';
+  end if;
   return {schema}walpost_result('gap', e, header_names, header_values);
 end $$;
 -- walpost_may_release is true if the aggregate of a received event has unresolved parked events. It then takes the lock
@@ -729,7 +861,8 @@ create or replace function {schema}park_record(
 ) returns void language plpgsql set jit = off set enable_seqscan = off as $$
 #variable_conflict use_variable
 declare
-  e {schema}parked_events;
+  first_wait constant interval := '5 seconds';
+  e          {schema}parked_events;
 begin
   perform {schema}walpost_check_call(consumer);
   if exists (select from {schema}processed_events p
@@ -751,8 +884,8 @@ begin
   end if;
   update {schema}parked_events p -- finds no row if another instance has applied the event meanwhile
      set reason = 'failed', error = left(coalesce(why, ''), 2000), attempts = p.attempts + 1, begun = 0,
-         next_attempt_at = now() + least(greatest(now() - p.parked_at, interval '1 minute'), interval '1 hour')
-   where p.consumer = consumer and p.event_id = event_id and p.reason in ('gap', 'held', 'failed')
+         next_attempt_at = now() + least(first_wait * 2 ^ least(p.attempts, 10), greatest(now() - p.parked_at, first_wait), interval '1 hour')
+   where p.consumer = consumer and p.event_id = event_id and p.reason in ('gap', 'held', 'failed', 'unhandled')
      and (p.resolved_at is null) is true; -- rules out the partial indexes, which look empty while the statistics are stale
 end $$;
 -- walpost_is_first_version is true for a parked event that begins its aggregate's versions, and so waits while the aggregate's
@@ -763,8 +896,9 @@ $$;
 -- walpost_lock_next locks the next parked event of e's aggregate, or returns null if that is not ready or another instance has it.
 -- An event without a version follows all that were parked before it; the others follow only lower versions, except the first.
 -- from_seq and from_version skip the events of either kind that this transaction has released.
-create or replace function {schema}walpost_lock_next(e {schema}parked_events, retrying boolean, from_seq bigint, from_version bigint)
-returns {schema}parked_events language plpgsql as $$
+create or replace function {schema}walpost_lock_next(
+  e {schema}parked_events, retrying boolean, from_seq bigint, from_version bigint, handlers jsonb default null
+) returns {schema}parked_events language plpgsql as $$
 declare
   candidates uuid[];
   candidate  uuid;
@@ -791,15 +925,22 @@ begin
   end if;
   foreach candidate in array array_remove(candidates, null) loop
     select * into head from {schema}parked_events where consumer = e.consumer and event_id = candidate for update skip locked;
-    if head.resolved_at is null and (head.reason in ('gap', 'held') or retrying and head.reason = 'failed' and head.next_attempt_at <= now()) then
+    continue when not found or head.resolved_at is not null;
+    if head.reason in ('gap', 'held') then
+      return head;
+    elsif retrying and head.next_attempt_at <= now() and (head.reason = 'failed' or head.reason = 'unhandled' and handlers is not null) then
+      continue when {schema}walpost_decide_handler(head, handlers) = 'unhandled';
       return head;
     end if;
   end loop;
   return null;
 end $$;
--- walpost_decide_parked decides on an aggregate's next parked event: apply, duplicate, stale, or gap if it must go on waiting.
--- It records the id of an event that is to be applied.
-create or replace function {schema}walpost_decide_parked(e {schema}parked_events, reached bigint) returns text language plpgsql as $$
+-- walpost_decide_parked decides on an aggregate's next parked event: apply, ignored, duplicate, stale, unhandled, or gap
+-- if it must go on waiting. It records the id of an event that is to be applied or ignored.
+create or replace function {schema}walpost_decide_parked(e {schema}parked_events, reached bigint, handlers jsonb default null)
+returns text language plpgsql as $$
+declare
+  verdict text;
 begin
   if reached < e.aggregate_version - 1 then
     return 'gap';
@@ -807,17 +948,22 @@ begin
     perform from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
     return case when found then 'duplicate' else 'stale' end;
   end if;
+  verdict := {schema}walpost_decide_handler(e, handlers);
+  if verdict = 'unhandled' then
+    return verdict;
+  end if;
   insert into {schema}processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
   if found then
-    return 'apply';
+    return verdict;
   elsif e.aggregate_version is null then
     return 'duplicate';
   end if;
-  return case e.reason when 'gap' then 'apply' else 'gap' end; -- a reused id waits until continue_at sets the reason gap
+  -- A reused id waits until continue_at sets the reason gap, which can then turn into unhandled.
+  return case when e.reason in ('gap', 'unhandled') then verdict else 'gap' end;
 end $$;
 -- walpost_release_up_to resolves and returns the parked events of e's aggregate in order, as far as they are ready. After room
 -- events or 16 MiB, which the caller holds in memory, the next event only becomes due, and its row has that outcome.
-create or replace function {schema}walpost_release_up_to(e {schema}parked_events, retrying boolean, room integer)
+create or replace function {schema}walpost_release_up_to(e {schema}parked_events, retrying boolean, room integer, handlers jsonb default null)
 returns setof {schema}walpost_event language plpgsql as $$
 declare
   head         {schema}parked_events;
@@ -829,7 +975,7 @@ declare
   bytes        bigint := 0;
 begin
   loop
-    head := {schema}walpost_lock_next(e, retrying, from_seq, from_version);
+    head := {schema}walpost_lock_next(e, retrying, from_seq, from_version, handlers);
     exit when head.event_id is null;
     if head.aggregate_version is null then
       from_seq := head.seq;
@@ -846,10 +992,20 @@ begin
     end if;
     released := released + 1;
     bytes := bytes + coalesce(octet_length(head.key), 0) + coalesce(octet_length(head.value), 0) + octet_length(head.headers::text);
-    outcome := {schema}walpost_decide_parked(head, reached);
+    outcome := {schema}walpost_decide_parked(head, reached, handlers);
     exit when outcome = 'gap';
+    if outcome = 'unhandled' then
+      perform {schema}walpost_await_handler(head);
+      head.reason := outcome;
+      head.attempts := 0; -- the row names the reason for which the event stays parked
+      return next {schema}walpost_result('gap', head, null, null);
+      exit;
+    end if;
     reached := greatest(reached, head.aggregate_version);
     perform {schema}walpost_resolve(head, outcome);
+    if outcome = 'ignored' then
+      select reason into head.reason from {schema}parked_events where consumer = e.consumer and event_id = head.event_id;
+    end if;
     return next (select {schema}walpost_result(outcome, head, array_agg(h->>'k' order by n), array_agg(decode(h->>'v', 'base64') order by n))
                    from jsonb_array_elements(head.headers) with ordinality as header (h, n));
   end loop;
@@ -870,9 +1026,9 @@ end $$;
 -- walpost_due lists the parked events whose next attempt is due, and whether a missing version or an earlier event blocks them.
 -- The planner inlines it. "offset 0" keeps each subquery a lookup of one row.
 create or replace function {schema}walpost_due(for_consumer text, ignore_versions boolean)
-returns table (event_id uuid, aggregate_type text, aggregate_id text, reason text, next_attempt_at timestamptz, blocked boolean)
+returns table (event_id uuid, event_type text, aggregate_type text, aggregate_id text, reason text, next_attempt_at timestamptz, blocked boolean)
 language sql stable as $$
-  select e.event_id, e.aggregate_type, e.aggregate_id, e.reason, e.next_attempt_at,
+  select e.event_id, e.event_type, e.aggregate_type, e.aggregate_id, e.reason, e.next_attempt_at,
          case when e.aggregate_version is null or ignore_versions then e.aggregate_id <> '' and exists (
            select from {schema}parked_events o
             where (o.consumer, o.aggregate_type, o.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id)
@@ -925,23 +1081,34 @@ end $$;
 -- walpost_retry releases the events of one aggregate that is due, or only the first of them. It has no rows if none is due.
 -- Its query finds candidates, and the release decides. The loop usually ends at its first row, so the settings
 -- keep the planner from preparing to read all rows. Of the waiting events, those that a repair has just made due come first.
-create or replace function {schema}walpost_retry(consumer text, only_first boolean) returns setof {schema}walpost_event language plpgsql rows 1
+create or replace function {schema}walpost_retry(consumer text, only_first boolean, handlers jsonb default null)
+returns setof {schema}walpost_event language plpgsql rows 1
 set jit = off set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off as $$
 declare
-  e {schema}parked_events;
+  e      {schema}parked_events;
+  stored jsonb;
 begin
   perform {schema}walpost_check_call(consumer);
   e.consumer := consumer;
+  if handlers is not null then
+    select g.handlers into stored from {schema}consumer_groups g where g.consumer = e.consumer;
+  end if;
   for e.aggregate_type, e.aggregate_id, e.event_id in
-    (select aggregate_type, aggregate_id, event_id from {schema}walpost_due(consumer, false)
-      where reason = 'failed' and not blocked order by next_attempt_at)
+    with ready as not materialized (
+      select *, {schema}walpost_has_handler(handlers, event_type, aggregate_type)
+                or ({schema}walpost_seconds_left(stored, event_type, aggregate_type) > 0) is not true as takeable
+        from {schema}walpost_due(consumer, false) where not blocked
+    )
+    (select aggregate_type, aggregate_id, event_id from ready where reason = 'failed' and takeable order by next_attempt_at)
     union all
-    (select aggregate_type, aggregate_id, event_id from {schema}walpost_due(consumer, false)
-      where reason in ('gap', 'held') and not blocked order by next_attempt_at desc)
+    (select aggregate_type, aggregate_id, event_id from ready where reason in ('gap', 'held') order by next_attempt_at desc)
+    union all
+    (select aggregate_type, aggregate_id, event_id from ready
+      where reason = 'unhandled' and handlers is not null and takeable order by next_attempt_at)
   loop
     perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(consumer));
     if only_first then
-      return query select * from {schema}walpost_release_up_to(e, retrying => true, room => 1);
+      return query select * from {schema}walpost_release_up_to(e, retrying => true, room => 1, handlers => handlers);
     else
       return query select * from {schema}walpost_release(e, retrying => true);
     end if;
@@ -1117,7 +1284,7 @@ end $$;
 create or replace function {schema}receive_one(
   consumer text, "position" bigint, topic text, partition integer, "offset" bigint, key bytea, value bytea,
   header_names text[], header_values bytea[], record_time timestamptz,
-  from_beginning boolean default true, any_id boolean default false
+  from_beginning boolean default true, any_id boolean default false, handlers jsonb default null
 ) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
 declare
   e        {schema}parked_events;
@@ -1128,7 +1295,7 @@ begin
     perform {schema}walpost_move_bookmark(consumer, topic, partition, "position", "offset", "offset");
   end if;
   e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
-  received := {schema}walpost_receive(e, header_names, header_values, from_beginning);
+  received := {schema}walpost_receive(e, header_names, header_values, from_beginning, handlers);
   return next received;
   if {schema}walpost_may_release(e, received.outcome) then
     return query select * from {schema}walpost_release_up_to(e, retrying => false, room => 0);
@@ -1136,28 +1303,28 @@ begin
 end $$;
 -- retry_one releases one parked event, and returns rows as receive_one does. That event is the next of the given event's aggregate,
 -- or without an id of any aggregate that is due. There are no rows if no such event is ready, or if another instance has it.
-create or replace function {schema}retry_one(consumer text, event_id uuid default null)
+create or replace function {schema}retry_one(consumer text, event_id uuid default null, handlers jsonb default null)
 returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
 #variable_conflict use_variable
 declare
   e {schema}parked_events;
 begin
   if event_id is null then
-    return query select * from {schema}walpost_retry(consumer, only_first => true);
+    return query select * from {schema}walpost_retry(consumer, only_first => true, handlers => handlers);
     return;
   end if;
   perform {schema}walpost_check_call(consumer);
   select p.consumer, p.event_id, p.aggregate_type, p.aggregate_id into e.consumer, e.event_id, e.aggregate_type, e.aggregate_id
     from {schema}parked_events p where p.consumer = consumer and p.event_id = event_id;
   perform pg_advisory_xact_lock_shared({schema}walpost_postpone_lock(consumer));
-  return query select * from {schema}walpost_release_up_to(e, retrying => true, room => 1);
+  return query select * from {schema}walpost_release_up_to(e, retrying => true, room => 1, handlers => handlers);
 end $$;
 -- receive_batch is receive_one for consecutive records of a partition, and has one row for each. The arrays of the headers
 -- hold those of all records. It fails if a record is parked or makes another event due, which only receive_one can report.
 create or replace function {schema}receive_batch(
   consumer text, "position" bigint, topic text, partition integer, offsets bigint[], keys bytea[], payloads bytea[],
   header_counts integer[], header_names text[], header_values bytea[], record_millis bigint[],
-  from_beginning boolean default true, any_id boolean default false
+  from_beginning boolean default true, any_id boolean default false, handlers jsonb default null
 ) returns setof {schema}walpost_event language plpgsql set jit = off set enable_seqscan = off as $$
 declare
   passed   integer := 0; -- the headers of the earlier records
@@ -1184,7 +1351,7 @@ begin
     passed := passed + header_counts[i];
     e := {schema}walpost_read_record(consumer, topic, partition, offsets[i], keys[i], payloads[i], names, contents,
       to_timestamp(nullif(record_millis[i], -1) / 1000.0), any_id);
-    received := {schema}walpost_receive(e, names, contents, from_beginning);
+    received := {schema}walpost_receive(e, names, contents, from_beginning, handlers);
     blocked := received.outcome = 'gap';
     if not blocked and {schema}walpost_may_release(e, received.outcome) then
       blocked := exists (select from {schema}walpost_release_up_to(e, retrying => false, room => 0));
@@ -1217,9 +1384,7 @@ begin
   select * into e from {schema}parked_events where consumer = name and event_id = id for update;
   if not found then
     raise no_data_found using
-      message = format('consumer %L has no parked event %L. If its handler fails, it may still be retried until RetryFor has passed', name, id),
-      hint = 'To park a failing event sooner, restart the Go consumer with a shorter RetryFor. '
-             'Otherwise check the name and the id: select * from consumer_failures';
+      message = format('consumer %L has no parked event %L', name, id), hint = 'Check the name and the id: select * from consumer_failures';
   end if;
   return e;
 end $$;
@@ -1230,6 +1395,8 @@ begin
     raise warning 'event % is already resolved: %', e.event_id, e.resolution;
   elsif e.reason in ('gap', 'held') then
     raise warning 'event % has not failed: it waits for an earlier event of its aggregate', e.event_id;
+  elsif e.reason = 'unhandled' then
+    raise warning 'event % waits for an instance that has a handler for its type', e.event_id;
   elsif e.next_attempt_at = 'infinity' then
     raise warning 'event % is never retried: %', e.event_id, e.error using hint = 'Apply it with continue_at, or call skip_event.';
   else
@@ -1331,7 +1498,10 @@ begin
   if e.resolved_at is not null then
     raise no_data_found using message = format('event %s is already resolved: %s', event_id, e.resolution);
   end if;
-  if e.reason <> 'too_old' then
+  if e.reason = 'unhandled' then
+    raise object_not_in_prerequisite_state using message = format('event %s waits for an instance that has a handler for its type', event_id),
+      hint = 'Start an instance with that handler. Without one, the running instances ignore the event after five minutes.';
+  elsif e.reason <> 'too_old' then
     perform {schema}walpost_claim_head(e, ignore_versions);
   end if;
   perform {schema}walpost_resolve(e, 'discarded: ' || left(why, 2000));
@@ -1366,7 +1536,7 @@ begin
   loop
     perform {schema}walpost_resolve(earlier, 'discarded: the aggregate goes on at ' || at_event);
   end loop;
-  update {schema}parked_events set reason = 'gap', next_attempt_at = now(), begun = 0
+  update {schema}parked_events set reason = case reason when 'unhandled' then reason else 'gap' end, next_attempt_at = now(), begun = 0
    where consumer = for_consumer and event_id = at_event and (resolved_at is null) is true;
 end $$;
 -- continue_at_first calls continue_at for each aggregate that waits for its first versions, and returns their number.
@@ -1439,8 +1609,8 @@ end $walpost$;
 create or replace view {schema}consumer_health as
 select consumer, reason, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds
   from {schema}parked_events where resolved_at is null group by consumer, reason;
--- consumer_failures groups the events that have had no effect: the unresolved parked events, and the stale events of the
--- last day that have not been applied since.
+-- consumer_failures groups the events that have had no effect: the unresolved parked events, and of the last day the stale
+-- events that have not been applied since, and the events that were ignored after their handler had been removed.
 create or replace view {schema}consumer_failures as
 select consumer, reason, event_type, error, count(*) as events, extract(epoch from now() - min(parked_at))::float8 as oldest_seconds,
        (array_agg(event_id order by seq))[1] as example_id
@@ -1450,6 +1620,9 @@ select consumer, reason, event_type, error, count(*) as events, extract(epoch fr
           from {schema}parked_events e
          where resolution = 'stale' and resolved_at > now() - interval '1 day'
            and not exists (select from {schema}processed_events p where (p.consumer, p.event_id) = (e.consumer, e.event_id) offset 0)
+        union all
+        select consumer, 'ignored', event_type, 'no instance had a handler for its type any longer', parked_at, event_id, seq
+          from {schema}parked_events where resolution = 'ignored' and reason = 'unhandled' and resolved_at > now() - interval '1 day'
        ) failures
  group by consumer, reason, event_type, error;
 do $walpost$ -- Default privileges must not open a new table or view to anonymous clients.
@@ -1480,7 +1653,7 @@ begin
      where model.proname = 'receive_record' and model.prorettype = pg_typeof(null::{schema}walpost_event) and other.proacl is not null
        and (starts_with(other.proname, 'walpost_')
             or other.proname in ('retry_events', 'skip_event', 'open_partition', 'receive_next', 'check_bookmark',
-                                 'try_open_partition', 'receive_one', 'retry_one', 'receive_batch'))
+                                 'try_open_partition', 'receive_one', 'retry_one', 'receive_batch', 'store_handlers'))
   loop
     execute statement;
   end loop;
@@ -1499,7 +1672,7 @@ begin
   end loop;
 end $$;
 -- This function is never called. It is created last, and so marks its version as complete.
-create or replace function {schema}walpost_version_15() returns void language sql as '';
+create or replace function {schema}walpost_version_16() returns void language sql as '';
 
 -- A migration tool may run further migrations in this transaction.
 perform set_config('lock_timeout', callers_timeout, true);
