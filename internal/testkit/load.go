@@ -15,7 +15,7 @@ import (
 // an overloaded broker misses its own heartbeats. Tests with servers mostly wait, so several fit
 // on one core.
 var (
-	withServers = newLimit("servers", min(5*runtime.NumCPU(), 24))
+	withServers = newLimit("servers", min(3*runtime.NumCPU(), 24))
 	withBrokers = newLimit("brokers", min(runtime.NumCPU()+1, 6))
 )
 
