@@ -20,9 +20,10 @@ from walpost._handlers import Handlers, Route, require_kind
 from walpost._inbox import Inbox
 from walpost._monitor import Monitor
 from walpost._payloads import create_decoder
-from walpost._reader import Offload, Reader
+from walpost._reader import Offload, Reader, Run
 from walpost._repairs import ParkedEvent, Repairs
 from walpost._settings import ConsumerOptions, Settings
+from walpost._stored_types import GRACE, StoredTypes
 
 # The parameters of a framework's handlers.
 P = ParamSpec("P")
@@ -83,7 +84,10 @@ class BaseConsumer(ABC, Generic[P]):
         run(self, stop=stop, listen=listen)
 
     async def serve(self) -> None:
-        """Consume without blocking the event loop, until the task is cancelled. Running handlers finish first."""
+        """Consume without blocking the event loop, until the task is cancelled. Running handlers finish first.
+
+        If the consumer's tables are missing or too old at the start, it waits for their migration.
+        """
         stop = threading.Event()
         work = asyncio.ensure_future(self._serve_or_log(stop))
         try:
@@ -134,15 +138,19 @@ class BaseConsumer(ABC, Generic[P]):
         with self._borrow() as database:
             yield Repairs(database, self.group, self._settings.schema)
 
-    def _start(self, stop: threading.Event) -> list[Job]:
+    def _create_run(self, stop: threading.Event, waits_for_tables: bool) -> Run:
+        from walpost._kafka import Inspector
+
+        return Run(self._settings, stop, StoredTypes(self._handlers), Inspector(self._settings), waits_for_tables)
+
+    def _start(self, run: Run) -> list[Job]:
         """Start the monitor, and return a job for each reader."""
         settings = self._settings
-        started = threading.Event()
         readers = [
-            Reader(number, Inbox(self._connect, settings, self._handlers, stop), settings, stop, started)
+            Reader(number, Inbox(self._connect, settings, self._handlers, run.stop), run)
             for number in range(settings.concurrency)
         ]
-        monitor = self._monitor = Monitor(self.group, readers, stop)
+        monitor = self._monitor = Monitor(run, readers)
         threading.Thread(target=monitor.run, name=f"{self.group}-monitor", daemon=True).start()
         logger.info("Consumer %s is reading %s", self.group, ", ".join(settings.topics))
 
@@ -153,31 +161,47 @@ class BaseConsumer(ABC, Generic[P]):
                 monitor.note_fault()
                 raise
             finally:
-                _set_once(stop)
+                _set_once(run.stop)
+                offload(monitor.wait_until_closed)
 
         return [partial(read, reader) for reader in readers]
 
-    def _start_threads(self, stop: threading.Event) -> list[Callable[[], None]]:
-        """Start the sweep too, and return what each reader's thread must call."""
-        sweep = partial(self._sweep, stop, operator.call)
-        threading.Thread(target=sweep, name=f"{self.group}-sweep", daemon=True).start()
-        return [partial(job, operator.call) for job in self._start(stop)]
+    def _list_upkeep(self, run: Run) -> list[Job]:
+        """Return the jobs beside the readers. A stop does not wait for them."""
+        return [partial(self._sweep, run.stop), partial(self._keep_types, run)]
 
-    async def _serve(self, stop: threading.Event) -> None:
-        """Run the readers until stop is set."""
+    def _start_threads(self, run: Run) -> list[Callable[[], None]]:
+        """Start the upkeep too, and return what each reader's thread must call."""
+        for job in self._list_upkeep(run):
+            threading.Thread(target=job, args=[operator.call], name=f"{self.group}-upkeep", daemon=True).start()
+        return [partial(job, operator.call) for job in self._start(run)]
+
+    async def _serve(self, run: Run) -> None:
+        """Run the readers until they stop."""
         threads = ThreadPoolExecutor(self._settings.concurrency, self.group)
         try:
-            await finish_all(asyncio.wrap_future(threads.submit(job)) for job in self._start_threads(stop))
+            await finish_all(asyncio.wrap_future(threads.submit(job)) for job in self._start_threads(run))
         finally:
             threads.shutdown(wait=False)
 
     async def _serve_or_log(self, stop: threading.Event) -> None:
         try:
             check([self])
-            await self._serve(stop)
+            await self._serve(self._create_run(stop, waits_for_tables=True))
         except Exception:  # a lifespan does not look at its task before the shutdown
             logger.exception("Consumer %s has stopped", self.group)
             raise
+
+    def _keep_types(self, run: Run, offload: Offload) -> None:
+        """Store the handlers' types while the readers cannot, because a handler or Kafka keeps them waiting."""
+        while not offload(run.stop.wait, GRACE):
+            try:
+                if run.types.is_overdue():
+                    with self._connect() as database:
+                        run.types.store_if_due(Functions(database, self._settings))
+            except Exception as error:
+                message = "Consumer %s could not store its handlers' types, and will try again: %s"
+                logger.warning(message, self.group, describe(error))
 
     def _sweep(self, stop: threading.Event, offload: Offload) -> None:
         interval = self._settings.sweep_interval.total_seconds()
@@ -202,9 +226,10 @@ def run(*consumers: BaseConsumer[...], stop: threading.Event | None = None, list
         serve_endpoints(listen, lambda: all(each.healthy for each in consumers)) if listen else nullcontext(),
         _stop_at_signals() if stop is None else nullcontext(stop) as stopping,
     ):
-        jobs = [job for each in consumers if not each._is_async() for job in each._start_threads(stopping)]
+        runs = {each: each._create_run(stopping, waits_for_tables=False) for each in consumers}
+        jobs = [job for each in consumers if not each._is_async() for job in each._start_threads(runs[each])]
         if asynchronous := [each for each in consumers if each._is_async()]:  # they may share an engine, and so a loop
-            jobs.append(lambda: asyncio.run(finish_all(each._serve(stopping) for each in asynchronous)))
+            jobs.append(lambda: asyncio.run(finish_all(each._serve(runs[each]) for each in asynchronous)))
         if len(jobs) == 1:
             jobs[0]()
             return

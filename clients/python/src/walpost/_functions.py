@@ -3,6 +3,7 @@
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from datetime import timedelta
 from functools import lru_cache
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -25,8 +26,18 @@ _RESULT = """outcome, reason, event_id::text, aggregate_type, aggregate_id, even
   schema_version, case when occurred_at between '0001-01-03' and '9999-12-29' then occurred_at end,
   tenant_id, traceparent, tracestate"""
 _FIND_SCHEMAS = "select pronamespace::regnamespace::text from pg_proc where proname = 'receive_record' order by 1"
+# _FIND_OTHER_TABLES finds the readable tables of bookmarks in the search path, outside the given schema.
+_FIND_OTHER_TABLES = """
+select quote_ident(nspname) from pg_class c join pg_namespace n on n.oid = relnamespace
+ where relname = 'consumer_starts' and nspname = any (current_schemas(false)) and nspname::text <> %s
+   and has_table_privilege(c.oid, 'select')
+   and exists (select from pg_attribute where attrelid = c.oid and attname = 'next_offset')"""
 
 Headers = Sequence[tuple[str, bytes | None]]
+
+
+class OutdatedTablesError(ConsumerStoppedError):
+    """The consumer's tables are missing or too old, which a migration can change."""
 
 
 class Record(NamedTuple):
@@ -60,10 +71,14 @@ class Opening(NamedTuple):
 
 
 class Functions:
-    """One consumer's calls, in the caller's transaction. An error that needs an operator is a ConsumerStoppedError."""
+    """One consumer's calls, in the caller's transaction. An error that needs an operator is a ConsumerStoppedError.
 
-    def __init__(self, database: Database, settings: Settings) -> None:
+    With the JSON of the instance's handlers, the database decides on the events that have none.
+    """
+
+    def __init__(self, database: Database, settings: Settings, handlers: str | None = None) -> None:
         self.database = database
+        self._handlers = handlers
         self._settings = settings
         self._prefix = qualify(settings.schema, "")
         from_beginning = "null" if settings.from_beginning is None else bool(settings.from_beginning)
@@ -76,12 +91,31 @@ class Functions:
         if is_current:
             return
         if not exists and (schemas := [row[0] for row in self.database.query(_FIND_SCHEMAS)]):
-            raise ConsumerStoppedError(
+            raise OutdatedTablesError(
                 f"the consumer's tables are in the schema {' and '.join(schemas)}, but not in "
                 f"{self._settings.schema or 'the search path'}: set the consumer's schema, "
                 f"or {self.database.format_upgrade_hint(self._settings.schema)}"
             )
         raise self._outdated()
+
+    def refuse_changed_schema(self) -> None:
+        """Stop a consumer that is new in its schema, but has run on the tables of the search path."""
+        group, schema = self._settings.group, self._settings.schema
+        if not schema or self._has_bookmark(self._prefix):
+            return
+        for [other] in self.database.query(_FIND_OTHER_TABLES, [schema]):
+            if self._has_bookmark(f"{other}."):
+                raise ConsumerStoppedError(
+                    f"consumer {group} is new in the schema {schema}, but has its applied ids and parked events in the "
+                    f"schema {other}. To continue with those, remove the consumer's schema setting. To give them up, "
+                    f"stop its other instances, resolve its parked events in {other}, and delete its rows from "
+                    f"{other}.consumer_starts"
+                )
+
+    def _has_bookmark(self, prefix: str) -> bool:
+        table = f"{prefix}consumer_starts".replace("%", "%%")
+        query = f"select 1 from {table} where consumer = %s and next_offset >= 0 limit 1"
+        return bool(self.database.query(query, [self._settings.group]))
 
     def open_partition(
         self, topic: str, partition: int, group_offset: int, metadata: str, earliest: int
@@ -94,15 +128,18 @@ class Functions:
     def check_bookmark(self, topic: str, partition: int, position: int) -> None:
         self._select("1", "check_bookmark(%s, %s, %s, %s)", topic, partition, position)
 
+    def store_handlers(self, handlers: str, keep: timedelta) -> None:
+        self._select("1", "store_handlers(%s, %s, %s::text::jsonb, %s::interval)", self._settings.group, handlers, keep)
+
     def receive_one(self, position: int | None, record: Record) -> Delivery:
-        function = f"receive_one(%s, %s::bigint, {_RECORD}, {self._options})"
-        rows = self._select(_RESULT, function, position, *_to_arguments(record))
+        function = f"receive_one(%s, %s::bigint, {_RECORD}, {self._options}, %s::text::jsonb)"
+        rows = self._select(_RESULT, function, position, *_to_arguments(record), self._handlers)
         return _to_delivery(rows, record.topic, record.value, record.headers)
 
     def receive_batch(self, position: int, records: Sequence[Record]) -> list[Delivery]:
         rows = self._select(
             _RESULT,
-            f"receive_batch(%s, %s, {_BATCH}, {self._options})",
+            f"receive_batch(%s, %s, {_BATCH}, {self._options}, %s::text::jsonb)",
             position,
             records[0].topic,
             records[0].partition,
@@ -112,13 +149,14 @@ class Functions:
             _to_array(str(len(record.headers)) for record in records),
             *_to_header_arrays([header for record in records for header in record.headers]),
             _to_array(str(record.timestamp) for record in records),
+            self._handlers,
         )
         return [_to_delivery([row], r.topic, r.value, r.headers) for row, r in zip(rows, records, strict=True)]
 
     def retry_one(self, due: UUID | None) -> Delivery | None:
         """Release the next event of a due event's aggregate, or with None that of any aggregate that is due."""
         columns = f"{_RESULT}, topic, payload, header_names, header_values"
-        rows = self._select(columns, "retry_one(%s, %s::uuid)", due and str(due))
+        rows = self._select(columns, "retry_one(%s, %s::uuid, %s::text::jsonb)", due and str(due), self._handlers)
         if not rows:
             return None
         topic, value, names, values = rows[0][-4:]
@@ -177,7 +215,7 @@ class Functions:
 
     def _outdated(self) -> ConsumerStoppedError:
         hint = self.database.format_upgrade_hint(self._settings.schema)
-        return ConsumerStoppedError(f"the consumer's tables are missing or too old: {hint}")
+        return OutdatedTablesError(f"the consumer's tables are missing or too old: {hint}")
 
 
 def to_event(row: Sequence[Any], topic: str, value: bytes | None, headers: Headers) -> Event:

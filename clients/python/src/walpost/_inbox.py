@@ -2,7 +2,8 @@
 
 import threading
 import time
-from collections.abc import Callable, Sequence
+import traceback
+from collections.abc import Callable, Hashable, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from typing import NamedTuple
 from uuid import UUID
@@ -17,7 +18,11 @@ from walpost._settings import Settings
 
 # These are in seconds.
 _THIRD_ATTEMPT_WITHIN = 2
-_LONGEST_BATCH = 10  # a batch of unexpectedly slow handlers must not outlast the poll interval
+_LONGEST_BATCH = 5  # a batch of unexpectedly slow handlers must not keep its locks
+_TRACEBACK_INTERVAL = 60
+
+# When each kind of error last had its traceback logged.
+_traced_at: dict[Hashable, float] = {}
 
 Connect = Callable[[], AbstractContextManager[Database]]
 
@@ -44,7 +49,8 @@ class Inbox:
     @property
     def sql(self) -> Functions:
         if self._sql is None:
-            self._sql = Functions(self._resources.enter_context(self._connect()), self._settings)
+            database = self._resources.enter_context(self._connect())
+            self._sql = Functions(database, self._settings, self._handlers.to_json())
         return self._sql
 
     def close(self) -> None:
@@ -58,20 +64,24 @@ class Inbox:
         """
         began = time.monotonic()
         attempts = 0
+        retried = None
         while isinstance(result := self._attempt(lambda sql: sql.receive_one(position, record)), Failure):
             if self._is_outage(result.error) or self._stop.is_set():
                 raise result.error
             attempts += 1
             if attempts == 1 or (attempts == 2 and time.monotonic() - began < _THIRD_ATTEMPT_WITHIN):
-                message = "Consumer %s tries event %s again: %s"
-                logger.warning(message, self._settings.group, result.event.id, describe(result.error))
+                retried = result
                 continue
+            retried = None
             with self.sql.database.transaction():
                 # A restored database would otherwise hold the events that it has lost behind this one.
                 self.sql.check_bookmark(record.topic, record.partition, position)
                 self._park(result, record)
         assert result is not None
-        self._report(result, time.monotonic() - began)
+        if retried is not None:
+            message = "Consumer %s had to try event %s again: %s"
+            logger.warning(message, self._settings.group, retried.event.id, _describe_in_one_line(retried.error))
+        self._report(result, time.monotonic() - began, is_logged=attempts > 0 and retried is None)
         return result.due
 
     def receive_batch(self, position: int, records: Sequence[Record]) -> bool:
@@ -110,7 +120,8 @@ class Inbox:
             with self.sql.database.transaction():
                 self._park(result, None)
             result = Delivery("gap", "failed", result.event)
-        if result is not None:
+            self._report(result, time.monotonic() - began, is_logged=True)
+        elif result is not None:
             self._report(result, time.monotonic() - began)
         return result
 
@@ -144,15 +155,40 @@ class Inbox:
 
     def _park(self, failure: Failure, record: Record | None) -> None:
         self.sql.park_record(failure.event.id, describe(failure.error), record)
-        message = "Consumer %s parked event %s for a retry"
-        logger.error(message, self._settings.group, failure.event.id, exc_info=failure.error)
+        message = "Consumer %s parked event %s of %s %r for a retry: %s"
+        event, error = failure
+        values = (event.id, event.aggregate_type, event.aggregate_id, _describe_in_one_line(error))
+        logger.error(message, self._settings.group, *values, exc_info=error if self._claim_traceback(error) else None)
 
-    def _report(self, delivery: Delivery, seconds: float) -> None:
+    def _claim_traceback(self, error: Exception) -> bool:
+        """Report whether a minute has passed since the last traceback of this class of error with these frames."""
+        now = time.monotonic()
+        frames = tuple((frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__))
+        kind = (self._settings.group, type(error), frames)
+        for old, at in _traced_at.copy().items():
+            if now - at >= _TRACEBACK_INTERVAL:
+                _traced_at.pop(old, None)
+        is_new = kind not in _traced_at
+        _traced_at.setdefault(kind, now)
+        return is_new
+
+    def _report(self, delivery: Delivery, seconds: float, is_logged: bool = False) -> None:
         event = delivery.event
         if event is None:
             return
         self._metrics.count_event(delivery.outcome, delivery.reason, seconds)
-        if delivery.outcome not in ("apply", "duplicate"):
-            what = f"event {event.id} of {event.aggregate_type} {event.aggregate_id!r}"
+        if is_logged or delivery.outcome in ("apply", "duplicate"):
+            return
+        what = f"event {event.id} of {event.aggregate_type} {event.aggregate_id!r}"
+        if delivery.outcome != "ignored":
             why = delivery.reason if delivery.outcome == "gap" else delivery.outcome
             logger.warning("Consumer %s did not apply %s: %s", self._settings.group, what, why)
+        elif delivery.reason == "unhandled":
+            message = "Consumer %s ignored %s, because no instance has a handler for %r any more"
+            logger.warning(message, self._settings.group, what, event.type)
+        else:
+            self._handlers.log_ignored(event)
+
+
+def _describe_in_one_line(error: Exception) -> str:
+    return " ".join(describe(error).split())

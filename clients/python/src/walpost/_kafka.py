@@ -1,7 +1,10 @@
-"""A reader's Kafka client. Every method can block. Only a consumer that runs imports this module."""
+"""A consumer's Kafka clients. Every method can block. Only a consumer that runs imports this module."""
 
 import threading
-from collections.abc import Callable, Collection, Iterable, Mapping
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from concurrent.futures import Future, wait
+from contextlib import contextmanager
 from typing import Any, cast
 
 import confluent_kafka
@@ -14,7 +17,8 @@ from walpost._settings import Settings
 # These are in seconds.
 _POLL_TIMEOUT = 0.25
 _TIMEOUT = 10
-_MONITOR_TIMEOUT = 5  # close waits for the monitor's request
+_INSPECTOR_TIMEOUT = 5
+_STOP_TIMEOUT = 8  # for the last commit and for leaving the group, together
 
 _DEFAULT_CONFIG = {
     "logger": logger.getChild("kafka"),
@@ -31,6 +35,7 @@ _FIXED_CONFIG = {
     "enable.auto.commit": False,
     "enable.partition.eof": False,
 }
+_MISSING = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION)
 
 # A topic, and the number of one of its partitions.
 Key = tuple[str, int]
@@ -38,15 +43,16 @@ Listener = Callable[[list[Key]], None]
 
 
 class Client:
-    """One member of the consumer's group. The monitor's thread calls fetch_ends and count_missing_topics."""
+    """One member of the consumer's group."""
 
-    def __init__(self, settings: Settings, number: int) -> None:
-        config: dict[str, Any] = {**_DEFAULT_CONFIG, **settings.kafka, **_FIXED_CONFIG, "group.id": settings.group}
-        if number and config.get("group.instance.id"):  # members with the same id would fence each other
-            config["group.instance.id"] = f"{config['group.instance.id']}-{number}"
+    def __init__(self, settings: Settings, number: int, stop: threading.Event) -> None:
+        instance = settings.kafka.get("group.instance.id")
+        # Members with the same id would fence each other.
+        self._kafka = _connect(settings, {"group.instance.id": f"{instance}-{number}"} if number and instance else {})
         self._settings = settings
-        self._kafka = confluent_kafka.Consumer(config)
-        self._monitoring = threading.Lock()
+        self._stop = stop
+        self._deadline: float | None = None
+        self._busy = threading.Lock()  # close must not overtake a commit that was left running
 
     def subscribe(self, on_assign: Listener, on_revoke: Listener, on_lost: Listener) -> None:
         def adapt(listener: Listener) -> Callable[[object, Iterable[TopicPartition]], None]:
@@ -57,29 +63,39 @@ class Client:
 
     def close(self) -> None:
         """Leave the group, which revokes the partitions."""
-        with self._monitoring:
-            self._kafka.close()
+        self._deadline = self._deadline or time.monotonic() + _STOP_TIMEOUT
+        try:
+            self._call_until_deadline(self._kafka.close)
+        except TimeoutError as error:
+            logger.warning("Consumer %s could not leave its group: %s", self._settings.group, error)
 
-    def fetch(self, limit: int, wait: bool) -> list[Record]:
-        """Return the records that the client has already, or wait briefly for one. This also runs the listeners."""
-        first = self._kafka.poll(_POLL_TIMEOUT if wait else 0)
+    def fetch(self, limit: int, may_wait: bool) -> tuple[list[Record], bool]:
+        """Return the records that the client has already, or wait briefly for one. This also runs the listeners.
+
+        The second result is true if an error other than a missing topic has followed the last record.
+        """
+        first = self._kafka.poll(_POLL_TIMEOUT if may_wait else 0)
         if first is None:
-            return []
+            return [], False
         records = []
-        for message in [first, *self._kafka.consume(limit - 1, 0)]:
+        has_failed = False
+        # After an error, a further call could run the assignment that ends it before the caller has seen it.
+        for message in [first] if first.error() else [first, *self._kafka.consume(limit - 1, 0)]:
             if problem := message.error():
                 if problem.fatal() or problem.code() == KafkaError._FATAL:
                     raise ConsumerStoppedError(f"consumer {self._settings.group} has stopped: {problem.str()}")
                 logger.warning("Consumer %s is waiting for Kafka: %s", self._settings.group, problem.str())
+                has_failed = has_failed or problem.code() not in _MISSING
                 continue
+            has_failed = False
             place = cast(tuple[str, int, int], (message.topic(), message.partition(), message.offset()))
             headers = cast(Headers, message.headers() or [])
             records.append(Record(*place, message.key(), message.value(), headers, message.timestamp()[1]))
-        return records
+        return records, has_failed
 
     def fetch_starts(self, keys: Collection[Key]) -> dict[Key, tuple[int, str, int]]:
         """Return each partition's committed offset, that commit's metadata, and the earliest offset."""
-        earliest = self._list_offsets(keys, OFFSET_BEGINNING, _TIMEOUT)
+        earliest = _list_offsets(self._kafka, keys, OFFSET_BEGINNING, _TIMEOUT)
         committed = _by_key(self._kafka.committed([TopicPartition(*key) for key in keys], _TIMEOUT))
         group = self._settings.group
         return {key: (each.offset, read_metadata(each, group), earliest[key]) for key, each in committed.items()}
@@ -99,28 +115,112 @@ class Client:
     def commit(self, offsets: Mapping[Key, tuple[int, str]]) -> None:
         """Commit each partition's offset with its metadata."""
         partitions = [TopicPartition(*key, *offset) for key, offset in offsets.items()]
-        _by_key(self._kafka.commit(offsets=partitions, asynchronous=False))
+        self._call_until_deadline(lambda: _by_key(self._kafka.commit(offsets=partitions, asynchronous=False)))
+
+    def _call_until_deadline(self, call: Callable[[], object]) -> None:
+        """Run a call that has no timeout. Once the consumer stops, leave it to its thread after a few seconds."""
+        if isinstance(threading.current_thread(), _Caller):  # the commit of close's listener
+            call()
+            return
+        result: Future[object] = Future()
+
+        def run() -> None:
+            try:
+                with self._busy:
+                    result.set_result(call())
+            except Exception as error:
+                result.set_exception(error)
+
+        _Caller(target=run, name=f"{self._settings.group}-kafka", daemon=True).start()
+        while not wait([result], _POLL_TIMEOUT).done:
+            if self._deadline is None and self._stop.is_set():
+                self._deadline = time.monotonic() + _STOP_TIMEOUT
+            if self._deadline is not None and time.monotonic() > self._deadline:
+                raise TimeoutError("Kafka does not respond, and the consumer is stopping")
+        result.result()
+
+
+class _Caller(threading.Thread):
+    """The thread of one call of Client._call_until_deadline."""
+
+
+class Inspector:
+    """A client that joins no group, for the questions of the monitor and the readers.
+
+    On a reader's client, each question would wait for the fetch that is in flight, and delay the next.
+    """
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self._kafka: confluent_kafka.Consumer | None = None
+        self._changed = threading.Condition()
+        self._users = 0
+        self._is_closed = False
+
+    def close(self) -> None:
+        with self._changed:
+            self._is_closed = True
+            self._changed.wait_for(lambda: not self._users)
+            if self._kafka is not None:
+                self._kafka.close()
+
+    def poll(self) -> None:
+        """Run the client's callbacks, which log and may fetch a token."""
+        with self._using() as kafka:
+            kafka.poll(0)
+
+    def fetch_earliest(self, keys: Collection[Key]) -> dict[Key, int]:
+        return self._fetch_offsets(keys, OFFSET_BEGINNING)
 
     def fetch_ends(self, keys: Collection[Key]) -> dict[Key, int]:
-        with self._monitoring:
-            return self._list_offsets(keys, OFFSET_END, _MONITOR_TIMEOUT) if keys else {}
+        return self._fetch_offsets(keys, OFFSET_END)
 
-    def count_missing_topics(self) -> int:
-        missing = 0
-        for topic in self._settings.topics:
-            if topic.startswith("^"):  # a pattern
-                continue
-            with self._monitoring:
-                error = self._kafka.list_topics(topic, _MONITOR_TIMEOUT).topics[topic].error
-            if error and error.code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
-                raise KafkaException(error)
-            missing += bool(error)
-        return missing
+    def is_missing(self, topic: str) -> bool:
+        with self._using() as kafka:
+            error = kafka.list_topics(topic, _INSPECTOR_TIMEOUT).topics[topic].error
+        if error and error.code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+            raise KafkaException(error)
+        return bool(error)
 
-    def _list_offsets(self, keys: Collection[Key], end: int, timeout: float) -> dict[Key, int]:
-        """Ask each broker once, since every request waits for the fetch that is in flight."""
-        found = self._kafka.offsets_for_times([TopicPartition(*key, end) for key in keys], timeout)
-        return {key: each.offset for key, each in _by_key(found).items()}
+    def _fetch_offsets(self, keys: Collection[Key], end: int) -> dict[Key, int]:
+        if not keys:
+            return {}
+        with self._using() as kafka:
+            return _list_offsets(kafka, keys, end, _INSPECTOR_TIMEOUT)
+
+    @contextmanager
+    def _using(self) -> Iterator[confluent_kafka.Consumer]:
+        """Lend the client, which can serve several threads at once, but must not be closed under them."""
+        with self._changed:
+            if self._is_closed:
+                raise RuntimeError("the consumer is stopping")
+            if self._kafka is None:
+                # A static member's id and the service's statistics belong to the readers.
+                self._kafka = _connect(self._settings, {"group.instance.id": None, "statistics.interval.ms": 0})
+            self._users += 1
+        try:
+            yield self._kafka
+        finally:
+            with self._changed:
+                self._users -= 1
+                self._changed.notify_all()
+
+
+def _connect(settings: Settings, overrides: Mapping[str, Any]) -> confluent_kafka.Consumer:
+    """Create a client. A wrong property stops the consumer, while a failed login is worth another attempt."""
+    config = {**_DEFAULT_CONFIG, **settings.kafka, **_FIXED_CONFIG, "group.id": settings.group, **overrides}
+    try:
+        return confluent_kafka.Consumer(config)
+    except Exception as error:
+        if isinstance(error, KafkaException) and error.args[0].code() != KafkaError._INVALID_ARG:
+            raise
+        raise ConsumerStoppedError(f"consumer {settings.group} cannot use its Kafka settings: {error}") from error
+
+
+def _list_offsets(kafka: confluent_kafka.Consumer, keys: Collection[Key], end: int, timeout: float) -> dict[Key, int]:
+    """Return each partition's earliest or last offset, with one request for each broker."""
+    found = kafka.offsets_for_times([TopicPartition(*key, end) for key in keys], timeout)
+    return {key: each.offset for key, each in _by_key(found).items()}
 
 
 def _by_key(partitions: Collection[TopicPartition]) -> dict[Key, TopicPartition]:

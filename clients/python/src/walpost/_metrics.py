@@ -10,8 +10,8 @@ from walpost._database import Rows
 
 ENABLED = find_spec("prometheus_client") is not None
 
-_REASONS = ("gap", "failed", "crash", "held", "too_old")
-_OUTCOMES = ("applied", "duplicate", "stale", "parked", "held", "too_old")
+_REASONS = ("gap", "failed", "crash", "held", "too_old", "unhandled")
+_OUTCOMES = ("applied", "ignored", "duplicate", "stale", "parked", "held", "too_old")
 _registering = threading.Lock()
 
 

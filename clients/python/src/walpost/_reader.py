@@ -6,18 +6,19 @@ import time
 from collections import deque
 from collections.abc import Callable, Collection, Hashable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from walpost import _metrics
 from walpost._errors import ConsumerStoppedError, describe, logger
-from walpost._functions import Record
+from walpost._functions import OutdatedTablesError, Record
 from walpost._inbox import Inbox
 from walpost._settings import Settings
+from walpost._stored_types import StoredTypes
 
 if TYPE_CHECKING:
-    from walpost._kafka import Client, Key
+    from walpost._kafka import Client, Inspector, Key
 
 # Offload calls a function that blocks, with its arguments. A task passes it to a thread, and a thread just calls it.
 Offload = Callable[..., Any]
@@ -47,6 +48,22 @@ class Partition:
     markers_end: int = 0  # the client's offset when it last had no record, which can be past transaction markers
     singles: int = 0  # how many records of a failed batch must still run one by one
 
+    def get_unread(self) -> int:
+        """Return the first offset that can hold an unfinished record."""
+        return max(self.offset or 0, self.markers_end)
+
+
+@dataclass
+class Run:
+    """What the readers and the monitor of one start of a consumer share."""
+
+    settings: Settings
+    stop: threading.Event
+    types: StoredTypes
+    inspector: "Inspector"
+    waits_for_tables: bool
+    started: threading.Event = field(default_factory=threading.Event)
+
 
 class Reader:
     """Reads a partition only while it is open.
@@ -54,47 +71,73 @@ class Reader:
     A failure closes the partition, and it is then opened again, so the database decides where it continues.
     """
 
-    def __init__(self, number: int, inbox: Inbox, settings: Settings, stop: threading.Event, started: threading.Event):
+    def __init__(self, number: int, inbox: Inbox, run: Run) -> None:
         self._number = number
         self._inbox = inbox
-        self._settings = settings
-        self._stop = stop
-        self._started = started  # the consumer's readers share it
-        self._metrics = _metrics.Metrics(settings.group)
+        self._run = run
+        self._settings = run.settings
+        self._stop = run.stop
+        self._metrics = _metrics.Metrics(run.settings.group)
+        self._earliest: dict[Key, int] = {}  # as Kafka has reported since the last poll
         self._fetched: dict[Key, deque[Record]] = {}
         self._uncommitted: dict[Key, tuple[int, str]] = {}
         self._batch_size = 1
         self._commit_at = self._poll_at = self._check_at = self._retry_at = self._open_at = 0.0
         self._gauges_at = 0.0 if number == 0 and _metrics.ENABLED else math.inf
         # The monitor's thread reads these.
-        self.client: Client | None = None
         self.partitions: dict[Key, Partition] = {}
         self.blocked_since: dict[Hashable, float] = {}
 
     def run(self, offload: Offload) -> None:
         self._offload = offload
-        self._kafka: Client = offload(self._create_client)
         try:
-            self.client = self._kafka
-            offload(self._kafka.subscribe, self._on_assign, self._on_revoke, self._on_lost)
+            if self._prepare(self._prepare_tables, "use its tables") and self._prepare(self._connect, "reach Kafka"):
+                self._consume()
+        finally:
+            self.blocked_since.clear()
+            self._inbox.close()
+
+    def _prepare(self, step: Callable[[], None], what: str) -> bool:
+        """Repeat a step of the start until it succeeds. Return False if the consumer stops first."""
+        while not self._stop.is_set():
+            with self._attempting(what):
+                step()
+                return True
+            self._offload(self._stop.wait, _BACKOFF)
+        return False
+
+    def _prepare_tables(self) -> None:
+        sql = self._inbox.sql
+        with sql.database.transaction():
+            try:
+                sql.require_version()
+            except OutdatedTablesError as error:
+                # Only the start waits. Tables that vanish later may return half filled, from a dump.
+                if self._run.waits_for_tables:
+                    raise RuntimeError(str(error)) from None
+                raise
+            sql.refuse_changed_schema()
+        self._run.types.store_if_due(sql)
+
+    def _connect(self) -> None:
+        from walpost._kafka import Client
+
+        self._kafka: Client = self._offload(Client, self._settings, self._number, self._stop)
+
+    def _consume(self) -> None:
+        try:
+            self._offload(self._kafka.subscribe, self._on_assign, self._on_revoke, self._on_lost)
             while not self._stop.is_set():
                 self._take_turn()
         finally:
-            self.client = None
-            try:
-                offload(self._kafka.close)
-            finally:
-                self._inbox.close()
-
-    def _create_client(self) -> "Client":
-        from walpost._kafka import Client
-
-        return Client(self._settings, self._number)
+            self._offload(self._kafka.close)
 
     def _take_turn(self) -> None:
         now = time.monotonic()
         if now >= self._commit_at:
             self._offload(self._commit)
+        if self._stop.is_set():
+            return
         if now >= self._check_at:
             self._check()
         if now >= self._open_at:
@@ -131,11 +174,15 @@ class Reader:
     def _fetch(self) -> None:
         """Poll the client, and keep the records of open partitions. Opening a partition fetches its records again."""
         is_idle = not self._fetched
+        self._earliest.clear()
         try:
-            records = self._kafka.fetch(max(_FETCH_SIZE, self._batch_size) if is_idle else 1, wait=is_idle)
+            records, has_failed = self._kafka.fetch(max(_FETCH_SIZE, self._batch_size) if is_idle else 1, is_idle)
+            if records:
+                self.blocked_since.pop("group", None)
+            if has_failed:
+                self._note_refusal()
             if is_idle and not records:
-                for key, offset in self._kafka.get_positions(self._get_open()).items():
-                    self.partitions[key].markers_end = offset
+                self._pass_markers()
         except ConsumerStoppedError:
             raise
         except Exception as error:
@@ -149,6 +196,35 @@ class Reader:
                 self._fetched.setdefault(key, deque()).append(record)
         self._poll_at = time.monotonic() + _POLL_INTERVAL
 
+    def _pass_markers(self) -> None:
+        """Note how far the client has read in each partition without finding a record."""
+        positions = self._kafka.get_positions(self._get_open())
+        moved = {key: offset for key, offset in positions.items() if offset > self.partitions[key].get_unread()}
+        for key, earliest in self._run.inspector.fetch_earliest(moved).items():
+            if self.partitions[key].get_unread() < earliest:
+                self._close([key], 0)
+            else:
+                self.partitions[key].markers_end = moved[key]
+
+    def _take_records(self, key: "Key", waiting: deque[Record]) -> list[Record]:
+        """Take the partition's next record or batch, but nothing beyond records that have expired unread.
+
+        The client passes over those silently, as it does over compacted records and transaction markers.
+        """
+        partition = self.partitions[key]
+        size = 1 if partition.singles else self._batch_size
+        unread = partition.get_unread()
+        records: list[Record] = []
+        while waiting and len(records) < size:
+            if unread < waiting[0].offset:
+                if key not in self._earliest:
+                    self._earliest = self._offload(self._run.inspector.fetch_earliest, [key, *self._fetched])
+                if unread < self._earliest[key]:
+                    break
+            records.append(waiting.popleft())
+            unread = records[-1].offset + 1
+        return records
+
     def _process(self) -> None:
         """Process the next record or batch of one partition. The partitions take turns."""
         key = next(iter(self._fetched))
@@ -156,11 +232,14 @@ class Reader:
         partition = self.partitions[key]
         position = partition.offset
         assert position is not None
-        records = [waiting.popleft() for _ in range(1 if partition.singles else min(self._batch_size, len(waiting)))]
-        began = time.monotonic()
         due = None
-        with self._attempting(f"process {key[0]}/{key[1]} offset {records[0].offset}", key):
-            if len(records) == 1:
+        with self._attempting(f"process {key[0]}/{key[1]} offset {waiting[0].offset}", key):
+            records = self._take_records(key, waiting)
+            began = time.monotonic()
+            if not records:
+                waiting.clear()
+                self._offload(self._close, [key], 0)  # opening it reports the loss
+            elif len(records) == 1:
                 due = self._inbox.receive(position, records[0])
                 partition.singles = max(partition.singles - 1, 0)
                 self._advance(key, records, began)
@@ -229,10 +308,10 @@ class Reader:
                 for key, start in self._offload(self._kafka.fetch_starts, keys).items():
                     self._open_partition(key, *start)
                 self._offload(self._commit)
-            if self._get_open() and not self._started.is_set():
+            if self._get_open() and not self._run.started.is_set():
                 with self._inbox.sql.database.transaction():
                     self._inbox.sql.retry_events()
-                self._started.set()
+                self._run.started.set()
                 self._retry_at = 0
             closed = [each.open_at for each in self.partitions.values() if each.mark is None]
             self._open_at = min(closed, default=math.inf)
@@ -283,7 +362,10 @@ class Reader:
         self._commit_at = time.monotonic() + _COMMIT_INTERVAL
 
     def _check(self) -> None:
-        """Close all partitions if the database has lost effects, which a pool can hide from a quiet partition."""
+        """Close all partitions if the database has lost effects, which a pool can hide from a quiet partition.
+
+        Also store the handlers' types when they are due.
+        """
         with self._attempting("check its partitions"):
             sql = self._inbox.sql
             with sql.database.transaction():
@@ -291,6 +373,7 @@ class Reader:
                 for key, partition in self.partitions.items():
                     if partition.mark is not None and partition.offset is not None:
                         sql.check_bookmark(*key, partition.offset)
+            self._run.types.store_if_due(sql)
             self._check_at = time.monotonic() + _CHECK_INTERVAL
             return
         self._check_at = time.monotonic() + _BACKOFF  # before the partitions are opened again
@@ -305,16 +388,25 @@ class Reader:
             self._warn("count its parked events", error)
             self._inbox.close()
 
+    def _note_refusal(self) -> None:
+        """Count the reader as blocked until its next assignment or record. Kafka reports a refusal only once."""
+        self.blocked_since.setdefault("group", time.monotonic())
+
     def _on_assign(self, keys: list["Key"]) -> None:
-        self._on_lost(keys)
+        self._forget(keys)
         self.partitions.update((key, Partition()) for key in keys)
+        self.blocked_since.pop("group", None)
         self._open_at = 0
 
     def _on_revoke(self, keys: list["Key"]) -> None:
         self._commit()
-        self._on_lost(keys)
+        self._forget(keys)
 
     def _on_lost(self, keys: list["Key"]) -> None:
+        self._note_refusal()  # prefetched records may have followed the error that has cost the membership
+        self._forget(keys)
+
+    def _forget(self, keys: list["Key"]) -> None:
         for key in keys:
             self.partitions.pop(key, None)
             self._fetched.pop(key, None)

@@ -3,7 +3,7 @@
 from importlib.resources import files
 
 # The version of the consumer's tables that this package needs.
-CONSUMER_VERSION = 15
+CONSUMER_VERSION = 16
 
 
 def outbox_sql() -> str:

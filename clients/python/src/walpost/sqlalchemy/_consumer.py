@@ -1,7 +1,6 @@
 """The consumer for a synchronous or an asynchronous engine."""
 
 import asyncio
-import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, nullcontext
@@ -16,6 +15,7 @@ from sqlalchemy.util import await_only, greenlet_spawn
 from walpost._consumer import BaseConsumer, Job, finish_all
 from walpost._database import Database
 from walpost._event import Event
+from walpost._reader import Run
 from walpost._repairs import ParkedEvent
 from walpost._settings import ConsumerOptions
 from walpost.sqlalchemy._database import SessionDatabase
@@ -105,15 +105,16 @@ class Consumer(BaseConsumer[[Event, S]], Generic[S]):
     def _borrow(self) -> AbstractContextManager[Database]:
         return nullcontext(SessionDatabase(self._create_own_session))
 
-    async def _serve(self, stop: threading.Event) -> None:
+    async def _serve(self, run: Run) -> None:
         if not self._is_async():
-            return await super()._serve(stop)
-        sweep = asyncio.create_task(self._run_job(partial(self._sweep, stop)))
+            return await super()._serve(run)
+        upkeep = [asyncio.create_task(self._run_job(job)) for job in self._list_upkeep(run)]
         try:
-            await finish_all(map(self._run_job, self._start(stop)))
+            await finish_all(map(self._run_job, self._start(run)))
         finally:
-            sweep.cancel()
-            await asyncio.wait([sweep])
+            for task in upkeep:
+                task.cancel()
+            await asyncio.wait(upkeep)
 
     async def _run_job(self, job: Job) -> None:
         """Run a job in the event loop, where it awaits the database, and a thread of its own for all that blocks."""
