@@ -83,12 +83,10 @@ final class Attempt {
             row = Row.NONE; // another instance was faster, and the interceptors have not seen this event
         }
         handler = null;
+        event = null;
         if (row.isToApply()) {
-            event = row.message().id(); // set first, because a missing handler can be the event's failure
-            handler = inbox.handlers().find(row);
-        }
-        if (handler == null) {
-            event = null;
+            event = row.message().id(); // set first, because a missing handler is the event's failure
+            handler = inbox.handlers().find(row.message());
         }
         return row;
     }

@@ -30,15 +30,14 @@ record Batch(Inbox inbox, long position, List<ConsumerRecord<byte[], byte[]>> re
     private Result applyAll(TransactionStatus status) {
         Database database = inbox.transactions().database();
         database.jdbc().execute(FORBID_COMMIT);
-        List<Row> rows = inbox.sql().receiveBatch(position, records);
+        List<Row> rows = inbox.sql().receiveBatch(position, records, inbox.handlers());
         TransactionGuard guard = new TransactionGuard(database.dataSource(), status);
         int callbacks = TransactionSynchronizationManager.getSynchronizations().size();
         int handled = 0;
         for (Row row : rows) {
             Assert.state(!stopping.getAsBoolean(), "The consumer is stopping");
-            Handler handler = row.isToApply() ? inbox.handlers().find(row) : null;
-            if (handler != null) {
-                call(handler, row, guard);
+            if (row.isToApply()) {
+                call(inbox.handlers().find(row.message()), row, guard);
                 Assert.state(TransactionSynchronizationManager.getSynchronizations().size() == callbacks,
                         "A listener has registered a transaction synchronization, as @TransactionalEventListener does");
                 Assert.state(database.jpa() == null || !database.jpa().hasWorkAtCommit(),

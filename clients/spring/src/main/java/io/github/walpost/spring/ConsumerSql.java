@@ -29,7 +29,7 @@ import org.springframework.jdbc.core.SqlParameterValue;
 /** One consumer's calls of the SQL functions, in the caller's transaction. An error that needs an operator is a {@link Fault}. */
 record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties.Consumer settings) {
     /** The version of the consumer's tables that these calls need. */
-    static final int VERSION = 15;
+    static final int VERSION = 16;
 
     private static final String OUTDATED = "The consumer's tables are missing or too old. Run walpost/consumer.sql from the starter's jar: add "
             + "classpath:walpost/flyway/consumer to spring.flyway.locations, or include walpost/liquibase/consumer.yaml in the Liquibase changelog";
@@ -95,25 +95,32 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
         call("*", "check_bookmark(?, ?, ?, ?)", NOTHING, null, partition.topic(), partition.partition(), position);
     }
 
+    void storeHandlers(Handlers handlers) {
+        call("*", "store_handlers(?, ?, ?::jsonb)", NOTHING, null, name, handlers.types());
+    }
+
     /** Decides on a record. Without a position it keeps no bookmark. */
-    Row receiveOne(@Nullable Long position, ConsumerRecord<byte[], byte[]> record) {
-        return addDue(call(EVENT, "receive_one(?, ?, " + RECORD + ")", (row, number) -> toRow(row, record), record, typed(Types.BIGINT, position)));
+    Row receiveOne(@Nullable Long position, ConsumerRecord<byte[], byte[]> record, Handlers handlers) {
+        Object[] arguments = Stream.of(new Object[] {typed(Types.BIGINT, position)}, toArguments(record), new Object[] {handlers.types()})
+                .flatMap(Arrays::stream).toArray();
+        return addDue(call(EVENT, "receive_one(?, ?, " + RECORD + ", ?::jsonb)", (row, number) -> toRow(row, record), null, arguments));
     }
 
     /** Releases the next parked event of an event's aggregate, or without an id of any aggregate that is due. */
-    Row retryOne(@Nullable UUID event) {
-        return addDue(call(EVENT + ", payload, topic, header_names, header_values", "retry_one(?, ?::uuid)", (row, number) -> toRow(row, null), null,
-                typed(Types.VARCHAR, Objects.toString(event, null))));
+    Row retryOne(@Nullable UUID event, Handlers handlers) {
+        return addDue(call(EVENT + ", payload, topic, header_names, header_values", "retry_one(?, ?::uuid, ?::jsonb)",
+                (row, number) -> toRow(row, null), null, typed(Types.VARCHAR, Objects.toString(event, null)), handlers.types()));
     }
 
     /** Decides on consecutive records of a partition, and returns a row for each. */
-    List<Row> receiveBatch(long position, List<ConsumerRecord<byte[], byte[]>> records) {
+    List<Row> receiveBatch(long position, List<ConsumerRecord<byte[], byte[]>> records, Handlers handlers) {
         Header[] headers = records.stream().flatMap(record -> Arrays.stream(record.headers().toArray())).toArray(Header[]::new);
-        return call(EVENT, "receive_batch(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", (row, number) -> toRow(row, records.get(number)), null,
+        return call(EVENT, "receive_batch(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?::jsonb)", (row, number) -> toRow(row, records.get(number)), null,
                 position, records.get(0).topic(), records.get(0).partition(), records.stream().mapToLong(ConsumerRecord::offset).toArray(),
                 records.stream().map(ConsumerRecord::key).toArray(byte[][]::new), records.stream().map(ConsumerRecord::value).toArray(byte[][]::new),
                 records.stream().mapToInt(record -> record.headers().toArray().length).toArray(), toNames(headers), toValues(headers),
-                records.stream().mapToLong(ConsumerRecord::timestamp).toArray(), typed(Types.BOOLEAN, settings.fromBeginning()), settings.anyId());
+                records.stream().mapToLong(ConsumerRecord::timestamp).toArray(), typed(Types.BOOLEAN, settings.fromBeginning()), settings.anyId(),
+                handlers.types());
     }
 
     void parkRecord(UUID event, String why, @Nullable ConsumerRecord<byte[], byte[]> record) {

@@ -9,6 +9,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
+import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -58,6 +59,7 @@ final class Handlers {
     private final ConfigurableBeanFactory beans;
     private final PlatformTransactionManager manager;
     private final JsonMapper json;
+    private String types = "{}";
 
     Handlers(String consumer, ConfigurableBeanFactory beans, PlatformTransactionManager manager, JsonMapper json) {
         this.consumer = consumer;
@@ -94,6 +96,8 @@ final class Handlers {
                 Assert.state(other == null, () -> name + " has the same event type and schema version as " + other.method());
             }
         }
+        types = JsonMapper.shared().writeValueAsString(byKind.keySet().stream()
+                .collect(Collectors.groupingBy(Kind::type, Collectors.mapping(Kind::aggregateType, Collectors.toList()))));
     }
 
     private void checkTransaction(String name, @Nullable TransactionAttribute attribute) {
@@ -124,9 +128,13 @@ final class Handlers {
         return byKind.isEmpty();
     }
 
-    /** Returns the handler of an event that is to be applied, or null if the event is ignored. It throws if the event needs one that is missing. */
-    @Nullable Handler find(Row row) {
-        OutboxMessage message = row.message();
+    /** Returns the aggregate types of each event type, as the JSON that the SQL functions take. */
+    String types() {
+        return types;
+    }
+
+    /** Returns the handler of an event that is to be applied. It throws if there is none, because only the SQL may ignore an event. */
+    Handler find(OutboxMessage message) {
         Kind kind = new Kind(message.aggregateType(), message.type());
         Map<Integer, Handler> versions = byKind.getOrDefault(kind, byKind.get(new Kind("", message.type())));
         if (versions != null) {
@@ -135,10 +143,17 @@ final class Handlers {
             return handler;
         }
         Assert.state(!message.type().isEmpty(), "The record has no event type. If its topic has only one, add \"\" to that @OutboxListener");
-        Assert.state(!"failed".equals(row.reason()), () -> "The event has failed before, and no @OutboxListener has its type " + message.type());
-        if (ignored.size() < MAX_LOGGED_TYPES && ignored.add(kind)) {
+        throw new IllegalStateException("The event has failed before, and no @OutboxListener has its type " + message.type());
+    }
+
+    /** Logs an ignored event if its type has lately had a listener, and otherwise the type once. */
+    void logIgnored(Row row) {
+        Kind kind = new Kind(row.message().aggregateType(), row.message().type());
+        if ("unhandled".equals(row.reason())) {
+            LOG.warn("Consumer {} has ignored event {} of {} {}, because no instance has an @OutboxListener for its type {} any longer",
+                    consumer, row.message().id(), kind.aggregateType(), row.message().aggregateId(), kind.type());
+        } else if (ignored.size() < MAX_LOGGED_TYPES && ignored.add(kind)) {
             LOG.warn("Consumer {} ignores the events of type {} of {}, because no @OutboxListener has that type", consumer, kind.type(), kind.aggregateType());
         }
-        return null;
     }
 }

@@ -25,7 +25,7 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
     /** Applies or parks a record's event. After an exception, the record must be received again. */
     Row receive(long position, ConsumerRecord<byte[], byte[]> record) {
         long started = System.nanoTime();
-        Function<@Nullable UUID, Row> query = known -> sql.receiveOne(position, record);
+        Function<@Nullable UUID, Row> query = known -> sql.receiveOne(position, record, handlers);
         Attempt attempt = attempt(query);
         for (int number = 1; needsParking(attempt) && !isOutage(attempt.failure()); number++) {
             if (number == 3 || number == 2 && since(started).compareTo(THIRD_ATTEMPT_WITHIN) >= 0) {
@@ -45,7 +45,7 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
      */
     Row retry(@Nullable UUID due) {
         long started = System.nanoTime();
-        Attempt attempt = attempt(known -> sql.retryOne(known == null ? due : known));
+        Attempt attempt = attempt(known -> sql.retryOne(known == null ? due : known, handlers));
         if (!needsParking(attempt)) {
             return count(requireCommit(attempt), since(started));
         }
@@ -66,15 +66,23 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
     /** Applies a record's event and those that it releases, without a bookmark and without parking, and returns the record's outcome. */
     String deliver(ConsumerRecord<byte[], byte[]> record) {
         transactions.inPlain(sql::requireVersion);
-        Attempt first = requireSuccess(Attempt.run(this, known -> sql.receiveOne(null, record)));
+        Attempt first = requireSuccess(Attempt.run(this, known -> sql.receiveOne(null, record, handlers)));
         for (Row row = first.row(); row.due() != null; ) {
             if (transactions.isCallerInTransaction()) {
                 transactions.database().clearEntities();
             }
             UUID due = row.due();
-            row = requireSuccess(Attempt.run(this, known -> sql.retryOne(known == null ? due : known))).row();
+            row = requireSuccess(Attempt.run(this, known -> sql.retryOne(known == null ? due : known, handlers))).row();
         }
-        return first.row().isToApply() && first.event() == null ? "ignored" : first.row().outcome();
+        if (first.row().outcome().equals("ignored")) {
+            handlers.logIgnored(first.row());
+        }
+        return first.row().outcome();
+    }
+
+    /** Tells the consumer's other instances which event types this one has listeners for. */
+    void storeTypes() {
+        transactions.inPlain(() -> sql.storeHandlers(handlers));
     }
 
     Tracing.Span startSpan(Row row) {
@@ -136,7 +144,9 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
             case "gap" -> "held".equals(row.reason()) || "too_old".equals(row.reason()) ? row.reason() : "parked";
             default -> row.outcome();
         }, took);
-        if (!row.isToApply() && !row.outcome().equals("duplicate")) {
+        if (row.outcome().equals("ignored")) {
+            handlers.logIgnored(row);
+        } else if (!row.isToApply() && !row.outcome().equals("duplicate")) {
             LOG.warn("Consumer {} did not apply event {} of {} {}: {}", sql.name(), message.id(), message.aggregateType(), message.aggregateId(),
                     row.reason() == null ? row.outcome() : row.outcome() + ", parked as " + row.reason());
         }

@@ -39,14 +39,15 @@ final class MicrometerMetrics implements Metrics {
         this.registry = registry;
         this.sql = sql;
         this.transactions = transactions;
-        this.events = addCounters("messages", "Events processed, by outcome", "outcome", "applied", "duplicate", "stale", "parked", "held", "too_old");
+        this.events = addCounters("messages", "Events processed, by outcome", "outcome",
+                "applied", "ignored", "duplicate", "stale", "parked", "held", "too_old");
         this.attempts = addCounters("attempts", "Runs of a listener", "class", "applied", "failed");
         this.lost = Counter.builder(PREFIX + "lost.records").description("Records that expired unread, or that the database has no bookmark for")
                 .tag("consumer", sql.name()).register(registry);
         Duration[] buckets = Stream.iterate(Duration.ofNanos(500_000), bound -> bound.multipliedBy(4)).limit(9).toArray(Duration[]::new);
         this.process = Timer.builder(PREFIX + "process").description("Time to process an event, including its attempts")
                 .serviceLevelObjectives(buckets).tag("consumer", sql.name()).register(registry);
-        for (String reason : List.of("gap", "failed", "crash", "held", "too_old")) {
+        for (String reason : List.of("gap", "failed", "crash", "held", "too_old", "unhandled")) {
             addGauge("parked", "Unresolved parked events, by reason", source -> source.events(reason), "reason", reason);
         }
         addGauge("stale.events", "Events of the last day that were never applied, because their aggregate had passed their version",

@@ -18,8 +18,13 @@ import tools.jackson.databind.json.JsonMapper;
 @EnableConfigurationProperties(WalpostProperties.class)
 public final class OutboxConsumerAutoConfiguration {
     @Bean
-    OutboxConsumers walpostConsumers(ConfigurableApplicationContext context, WalpostProperties properties, JsonMapper json) {
-        return new OutboxConsumers(context, properties, json);
+    OutboxConsumers walpostConsumers(ConfigurableApplicationContext context, WalpostProperties properties, JsonMapper json, StoredTypes storedTypes) {
+        return new OutboxConsumers(context, properties, json, storedTypes);
+    }
+
+    @Bean
+    StoredTypes walpostStoredTypes() {
+        return new StoredTypes();
     }
 
     @Configuration(proxyBeanMethods = false)

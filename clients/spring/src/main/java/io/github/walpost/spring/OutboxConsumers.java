@@ -40,13 +40,15 @@ public class OutboxConsumers implements SmartInitializingSingleton, SmartLifecyc
     private final ConfigurableApplicationContext context;
     private final WalpostProperties properties;
     private final JsonMapper json;
+    private final StoredTypes storedTypes;
     private final Map<String, Inbox> inboxes = new TreeMap<>();
     private volatile Map<String, Runner> runners = Map.of();
 
-    OutboxConsumers(ConfigurableApplicationContext context, WalpostProperties properties, JsonMapper json) {
+    OutboxConsumers(ConfigurableApplicationContext context, WalpostProperties properties, JsonMapper json, StoredTypes storedTypes) {
         this.context = context;
         this.properties = properties;
         this.json = json;
+        this.storedTypes = storedTypes;
     }
 
     @Override
@@ -64,6 +66,7 @@ public class OutboxConsumers implements SmartInitializingSingleton, SmartLifecyc
             }
         }
         inboxes.forEach((key, inbox) -> Assert.state(!inbox.handlers().isEmpty(), "walpost.consumers." + key + " has no @OutboxListener method"));
+        inboxes.values().forEach(storedTypes::add);
     }
 
     private Inbox createInbox(String key, String group, WalpostProperties.Consumer settings) {

@@ -14,7 +14,8 @@ public final class ParkedEvents {
     /**
      * An unresolved parked event.
      *
-     * @param reason {@code failed}, {@code crash}, {@code too_old}, or for an event that waits for an earlier one, {@code gap} or {@code held}
+     * @param reason {@code failed}, {@code crash}, {@code too_old}, {@code unhandled} for an event that waits for an instance with its listener,
+     *     or for one that waits for an earlier event, {@code gap} or {@code held}
      * @param nextAttemptAt null unless the event has failed and is retried automatically
      */
     public record Event(UUID id, String type, String aggregateType, String aggregateId, @Nullable Long version, @Nullable String tenantId,

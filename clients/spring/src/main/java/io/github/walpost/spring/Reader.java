@@ -179,6 +179,7 @@ final class Reader implements BatchConsumerAwareMessageListener<byte[], byte[]>,
             return;
         }
         inbox.transactions().inPlain(sql::requireVersion);
+        inbox.storeTypes(); // the database may have been down at the start, or restored since
         Map<TopicPartition, OffsetAndMetadata> committed = kafka.committed(closed, KAFKA_TIMEOUT);
         kafka.beginningOffsets(closed, KAFKA_TIMEOUT).forEach((id, earliest) ->
                 inbox.transactions().queryInPlain(() -> sql.openPartition(id, committed.get(id), earliest)).ifPresentOrElse(

@@ -108,6 +108,7 @@ class FailureIT {
         topic.send(0, names.stream().map(TestService::placed).toList());
         TestService.with(jpa).withPropertyValues(topic.consumer("batch=" + batch)).withBean(Careless.class).run(context -> {
             context.getBean(JdbcTemplate.class).execute("create table effects (name text unique deferrable initially deferred)");
+            TestService.stretchBackOff(context);
             context.getBean(OutboxConsumers.class).start();
             awaitRows(context, "select next_offset from consumer_starts", String.valueOf(names.size()));
             assertThat(select(context, "table effects")).containsExactlyInAnyOrderElementsOf(names.stream().filter(name -> !PARKED.contains(name)).toList());

@@ -98,7 +98,9 @@ class InterceptorIT {
         topic.send(duplicate, duplicate, OutboxEvent.of("order", "other", "Unknown", 1), placed("without tenant"),
                 placed("retried").withVersion(1).withTenantId("b"), placed("retried").withVersion(2).withTenantId("c"),
                 placed("released").withVersion(2).withTenantId("d"), placed("released").withVersion(1).withTenantId("e"));
-        withTenants(topic).withBean(OutboxInterceptor.class, () -> SET_TENANT).withPropertyValues("walpost.auto-startup=true").run(context -> {
+        withTenants(topic).withBean(OutboxInterceptor.class, () -> SET_TENANT).run(context -> {
+            TestService.stretchBackOff(context);
+            context.getBean(OutboxConsumers.class).start();
             String receipts = "select id || ' ' || tenant from receipt";
             awaitRows(context, receipts, "new1 a", "released1 e", "released2 d");
             context.getBean(Billing.class).broken = false;

@@ -23,6 +23,7 @@ import org.junit.jupiter.api.Test;
 import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.boot.health.contributor.Status;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.context.ApplicationContext;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.util.Assert;
 
@@ -48,8 +49,13 @@ class OperationsIT {
     }
 
     private ApplicationContextRunner withListener(TestTopic topic, String... settings) {
-        return TestService.withJdbc().withPropertyValues(topic.consumer(settings)).withPropertyValues("walpost.auto-startup=true")
+        return TestService.withJdbc().withPropertyValues(topic.consumer(settings))
                 .withBean(Listener.class).withBean(PrometheusMeterRegistry.class, () -> registry);
+    }
+
+    private static void start(ApplicationContext context) {
+        TestService.stretchBackOff(context);
+        context.getBean(OutboxConsumers.class).start();
     }
 
     /** Waits until Prometheus would read these samples, whose label consumer is left out. */
@@ -65,6 +71,7 @@ class OperationsIT {
         OutboxEvent first = placed("good").withVersion(1);
         topic.send(first, first, placed("good").withVersion(1), placed("late").withVersion(2), placed("bad"), placed("bad"));
         withListener(topic, "topics=" + topic.name() + ",missing-" + topic.name()).run(context -> {
+            start(context);
             awaitSamples(topic, "messages_total{outcome=\"applied\"} 1.0", "messages_total{outcome=\"duplicate\"} 1.0",
                     "messages_total{outcome=\"stale\"} 1.0", "messages_total{outcome=\"parked\"} 2.0", "messages_total{outcome=\"held\"} 1.0",
                     "messages_total{outcome=\"too_old\"} 0.0", "attempts_total{class=\"applied\"} 1.0", "process_seconds_count 6",
@@ -91,9 +98,10 @@ class OperationsIT {
         TestTopic topic = TestTopic.create(1);
         List<OutboxEvent> events = Stream.of("bad skipped", "bad skipped", "bad one", "bad other").map(TestService::placed).toList();
         ApplicationContextRunner application = withListener(topic).withPropertyValues("management.endpoints.web.exposure.include=*");
-        application.withPropertyValues("walpost.auto-startup=false").run(context -> assertThat(context).doesNotHaveBean(WalpostEndpoint.class));
+        application.run(context -> assertThat(context).doesNotHaveBean(WalpostEndpoint.class));
         topic.send(0, events);
         application.withPropertyValues("management.endpoint.walpost.access=UNRESTRICTED").run(context -> {
+            start(context);
             WalpostEndpoint endpoint = context.getBean(WalpostEndpoint.class);
             awaitRows(context, "select next_offset from consumer_starts", "4");
             var asEvents = InstanceOfAssertFactories.list(ParkedEvents.Event.class);
@@ -124,6 +132,7 @@ class OperationsIT {
         TestTopic topic = TestTopic.create(4);
         topic.send(placed("bad hangs"));
         withListener(topic, "outage-exceptions=java.net.ConnectException").run(context -> {
+            start(context);
             OutboxConsumers consumers = context.getBean(OutboxConsumers.class);
             HealthIndicator health = context.getBean("walpostHealthIndicator", HealthIndicator.class);
             JdbcTemplate jdbc = context.getBean(JdbcTemplate.class);

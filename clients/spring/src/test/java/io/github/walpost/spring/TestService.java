@@ -85,6 +85,15 @@ class TestService {
         await().atMost(PATIENCE).untilAsserted(() -> assertThat(select(context, query)).containsExactlyInAnyOrder(values));
     }
 
+    /** Stretches the failed events' back-off to an hour, for a test that counts attempts or retries by hand. */
+    static void stretchBackOff(ApplicationContext context) {
+        context.getBean(JdbcTemplate.class).execute("""
+                create function stretch() returns trigger language plpgsql as $$
+                begin new.next_attempt_at := now() + interval '1 hour'; return new; end $$;
+                create trigger stretch before insert or update on parked_events for each row
+                when (new.reason = 'failed' and new.next_attempt_at > now() and isfinite(new.next_attempt_at)) execute function stretch()""");
+    }
+
     static void inTransaction(ApplicationContext context, Runnable work) {
         context.getBean(TransactionTemplate.class).executeWithoutResult(status -> work.run());
     }
