@@ -100,7 +100,7 @@ func TestSpringStarter(t *testing.T) {
 		"KAFKA_BROKERS=" + strings.Join(testkit.Kafka(t).Addr(), ","),
 	}
 	classes := []string{
-		"BatchIT", "BookmarkIT", "EntityIT", "EventTest", "FailureIT", "InterceptorIT", "KafkaIT", "ListenerIT",
+		"BatchIT", "BookmarkIT", "DeployIT", "EntityIT", "EventTest", "FailureIT", "IdiomsIT", "InterceptorIT", "KafkaIT", "ListenerIT",
 		"MigrationIT", "OperationsIT", "OutboxIT", "PayloadIT", "RoundTripIT", "SliceIT", "TracingIT",
 	}
 	runMaven(t, dir, env, classes, "test", "-Dtest=*Test,*IT")

@@ -146,19 +146,20 @@ final class Attempt {
         if (handler == null) {
             return row;
         }
-        TransactionGuard guard = new TransactionGuard(transactions.database().dataSource(), status);
+        TransactionGuard guard = new TransactionGuard(transactions.database(), status);
         if (!intercepted) {
             span = inbox.startSpan(row);
         }
         try {
             handler.call(row.message());
-            guard.flushAndCheck();
+            guard.check();
         } finally {
             if (status.isNewTransaction()) {
                 TransactionSynchronizationManager.registerSynchronization(new Completion(guard, intercepted));
             }
         }
         if (!status.isNewTransaction()) { // a test's transaction does not commit, so nothing else would check the deferred constraints
+            guard.flushAndCheck();
             transactions.database().jdbc().execute("set constraints all immediate; set constraints all deferred");
         }
         return row;
@@ -168,7 +169,6 @@ final class Attempt {
     private final class Completion implements TransactionSynchronization {
         private final TransactionGuard guard;
         private final boolean intercepted;
-        private final boolean hasOthers = !TransactionSynchronizationManager.getSynchronizations().isEmpty();
         private boolean committing;
 
         Completion(TransactionGuard guard, boolean intercepted) {
@@ -176,11 +176,10 @@ final class Attempt {
             this.intercepted = intercepted;
         }
 
+        /** Flushes once, after the other callbacks of this phase have changed their entities. */
         @Override
         public void beforeCommit(boolean readOnly) {
-            if (hasOthers) {
-                guard.flushAndCheck();
-            }
+            guard.flushAndCheck();
             committing = true;
         }
 

@@ -2,6 +2,7 @@ package io.github.walpost.spring;
 
 import io.github.walpost.spring.ConsumerSql.Row;
 import io.github.walpost.spring.Handlers.Handler;
+import java.time.Duration;
 import java.util.List;
 import java.util.function.BooleanSupplier;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -18,6 +19,8 @@ record Batch(Inbox inbox, long position, List<ConsumerRecord<byte[], byte[]>> re
     private static final String FORBID_COMMIT =
             "declare walpost_batch cursor with hold for select ('A listener must not commit. ' || random())::integer";
     private static final String ALLOW_COMMIT = "close walpost_batch";
+    /** The time after which a batch calls no further listener, and so gives up its locks. */
+    private static final Duration TIME_LIMIT = Duration.ofSeconds(5);
 
     /** The rows of a committed batch, and how many of them had a listener. */
     record Result(List<Row> rows, int handled) {}
@@ -28,20 +31,24 @@ record Batch(Inbox inbox, long position, List<ConsumerRecord<byte[], byte[]>> re
     }
 
     private Result applyAll(TransactionStatus status) {
+        long started = System.nanoTime();
         Database database = inbox.transactions().database();
         database.jdbc().execute(FORBID_COMMIT);
         List<Row> rows = inbox.sql().receiveBatch(position, records, inbox.handlers());
-        TransactionGuard guard = new TransactionGuard(database.dataSource(), status);
+        TransactionGuard guard = new TransactionGuard(database, status);
+        SharedSession session = database.jpa() == null ? null : database.jpa().shareSession();
         int callbacks = TransactionSynchronizationManager.getSynchronizations().size();
         int handled = 0;
         for (Row row : rows) {
             Assert.state(!stopping.getAsBoolean(), "The consumer is stopping");
+            Assert.state(System.nanoTime() - started < TIME_LIMIT.toNanos(), "The batch has reached its time limit");
             if (row.isToApply()) {
                 call(inbox.handlers().find(row.message()), row, guard);
                 Assert.state(TransactionSynchronizationManager.getSynchronizations().size() == callbacks,
                         "A listener has registered a transaction synchronization, as @TransactionalEventListener does");
-                Assert.state(database.jpa() == null || !database.jpa().hasWorkAtCommit(),
-                        "Hibernate has work for the commit, as after an optimistic lock mode or with Envers");
+                if (session != null) {
+                    session.reset();
+                }
                 database.clearEntities();
                 handled++;
             }

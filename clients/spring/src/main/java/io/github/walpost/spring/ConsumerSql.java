@@ -66,7 +66,30 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
         return settings.schema() == null ? object : Database.quote(settings.schema()) + "." + object;
     }
 
-    void requireVersion() {
+    void requireTables() {
+        requireVersion();
+        if (settings.schema() != null && !hasBookmark(qualify("consumer_starts"))) {
+            refuseToAbandonTables();
+        }
+    }
+
+    private boolean hasBookmark(String table) {
+        return jdbc.queryForObject("select exists (select from " + table + " where consumer = ?)", Boolean.class, name);
+    }
+
+    /** Fails if the consumer has worked with the tables on the search path, whose applied ids and parked events it would leave behind. */
+    private void refuseToAbandonTables() {
+        List<String> schemas = jdbc.queryForList("select relnamespace::regnamespace::text from pg_class "
+                + "where oid = to_regclass('consumer_starts') and has_table_privilege(oid, 'select')", String.class);
+        if (!schemas.isEmpty() && hasBookmark("consumer_starts")) {
+            throw new Fault(("The consumer %s has its applied ids and parked events in the schema %s, but walpost.consumers.%s.schema names %s, "
+                    + "which has none. Remove that setting. Or give up the old tables, after which a redelivered event has its effect again: "
+                    + "resolve their parked events, stop all instances, and run: delete from %2$s.consumer_starts where consumer = '%5$s'")
+                    .formatted(name, schemas.get(0), key, settings.schema(), name.replace("'", "''")), null);
+        }
+    }
+
+    private void requireVersion() {
         if (jdbc.queryForObject("select to_regproc(?)::text", String.class, qualify("walpost_version_" + VERSION)) != null) {
             return;
         }

@@ -43,7 +43,7 @@ final class Handlers {
     record Handler(Object bean, Method method, List<Function<OutboxMessage, @Nullable Object>> arguments) {
         void call(OutboxMessage message) {
             try {
-                ReflectionUtils.invokeMethod(method, bean, arguments.stream().map(argument -> argument.apply(message)).toArray());
+                IsolationCheck.watch(() -> ReflectionUtils.invokeMethod(method, bean, arguments.stream().map(argument -> argument.apply(message)).toArray()));
             } finally {
                 Thread.interrupted(); // the status would fail the next listener, and each call of the Kafka client
             }
@@ -111,6 +111,8 @@ final class Handlers {
                 name + " must run in the consumer's transaction. Remove its @Transactional");
         Assert.state(ISOLATIONS.contains(attribute.getIsolationLevel()),
                 name + " runs at the isolation level READ COMMITTED. Remove its isolation, and lock the rows that it reads");
+        Assert.state(!attribute.isReadOnly(), name + " runs in a transaction that writes, so its readOnly would have no effect. "
+                + "Annotate the method with a plain @Transactional");
     }
 
     private List<Function<OutboxMessage, @Nullable Object>> toArguments(Class<?> type, Method method) {

@@ -3,6 +3,7 @@ package io.github.walpost.spring;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.stream.Stream;
+import org.hibernate.FlushMode;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
@@ -49,9 +50,14 @@ record Jpa(EntityManagerFactory factory) {
         session.getJdbcCoordinator().executeBatch();
     }
 
-    /** Reports whether Hibernate has put off work until the commit, as for an optimistic lock mode or for Envers. Detaching would drop it. */
-    boolean hasWorkAtCommit() {
-        return HIBERNATE && entityManager().getDelegate() instanceof SessionImplementor session && session.getActionQueue().hasBeforeTransactionActions();
+    /** Returns the current transaction's session for a batch, or null if the provider is not Hibernate. */
+    @Nullable SharedSession shareSession() {
+        return HIBERNATE && entityManager().getDelegate() instanceof SessionImplementor session ? new SharedSession(session) : null;
+    }
+
+    /** Reports whether the commit will leave the entities' changes unwritten. */
+    boolean isFlushManual() {
+        return HIBERNATE && entityManager().getDelegate() instanceof SessionImplementor session && session.getHibernateFlushMode() == FlushMode.MANUAL;
     }
 
     /** Detaches the current transaction's entities. */

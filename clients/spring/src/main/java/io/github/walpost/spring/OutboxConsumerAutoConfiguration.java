@@ -1,6 +1,8 @@
 package io.github.walpost.spring;
 
 import java.util.Map;
+import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.boot.actuate.autoconfigure.endpoint.condition.ConditionalOnAvailableEndpoint;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
@@ -11,10 +13,12 @@ import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Role;
+import org.springframework.transaction.interceptor.TransactionAttributeSource;
 import tools.jackson.databind.json.JsonMapper;
 
 /** Configures the consumers of {@code walpost.consumers}, their health indicator and their Actuator endpoint. */
-@AutoConfiguration
+@AutoConfiguration(afterName = "org.springframework.boot.transaction.autoconfigure.TransactionAutoConfiguration") // for the order of IsolationCheck
 @EnableConfigurationProperties(WalpostProperties.class)
 public final class OutboxConsumerAutoConfiguration {
     @Bean
@@ -25,6 +29,12 @@ public final class OutboxConsumerAutoConfiguration {
     @Bean
     StoredTypes walpostStoredTypes() {
         return new StoredTypes();
+    }
+
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    static IsolationCheck walpostIsolationCheck(ObjectProvider<TransactionAttributeSource> attributes) {
+        return new IsolationCheck(attributes.getIfUnique());
     }
 
     @Configuration(proxyBeanMethods = false)

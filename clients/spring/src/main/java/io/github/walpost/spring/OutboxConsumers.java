@@ -73,7 +73,8 @@ public class OutboxConsumers implements SmartInitializingSingleton, SmartLifecyc
         ConfigurableListableBeanFactory beans = context.getBeanFactory();
         Database database = Database.find(beans, settings.dataSource(), settings.transactionManager());
         List<OutboxInterceptor> interceptors = beans.getBeanProvider(OutboxInterceptor.class).orderedStream().toList();
-        Assert.state(!interceptors.isEmpty() || database.jpa() == null || !database.jpa().hasTenantResolver(), "Hibernate asks its tenant resolver "
+        String chooser = interceptors.isEmpty() ? database.findTenantChooser() : null;
+        Assert.state(chooser == null, chooser + " is asked "
                 + "before an @OutboxListener runs, so the consumer " + key + " would write to the default tenant. Add an OutboxInterceptor bean that "
                 + "sets the event's tenant. If the listeners need no tenant, one that only proceeds ends this refusal: (event, proceed) -> proceed.run()");
         Assert.state(interceptors.isEmpty() || settings.batch() == 1,
@@ -124,17 +125,17 @@ public class OutboxConsumers implements SmartInitializingSingleton, SmartLifecyc
         if (isRunning()) {
             return;
         }
-        inboxes.values().forEach(OutboxConsumers::requireVersion);
+        inboxes.values().forEach(OutboxConsumers::requireTables);
         Map<String, Runner> created = new HashMap<>();
         inboxes.forEach((key, inbox) -> created.put(key, new Runner(inbox, kafkaProperties(), context)));
         runners = created;
         created.values().forEach(Runner::start);
     }
 
-    /** Fails the start if the consumer's tables are too old. During an outage, the consumer checks them later. */
-    private static void requireVersion(Inbox inbox) {
+    /** Fails the start if the consumer's tables are too old, or the wrong ones. During an outage, the consumer checks them later. */
+    private static void requireTables(Inbox inbox) {
         try {
-            inbox.sql().requireVersion();
+            inbox.sql().requireTables();
         } catch (DataAccessException e) {
             LOG.warn("Consumer {} starts without its database: {}", inbox.sql().name(), e.toString());
         }

@@ -178,7 +178,7 @@ final class Reader implements BatchConsumerAwareMessageListener<byte[], byte[]>,
         if (closed.isEmpty() || runner.isStopping()) {
             return;
         }
-        inbox.transactions().inPlain(sql::requireVersion);
+        inbox.transactions().inPlain(sql::requireTables);
         inbox.storeTypes(); // the database may have been down at the start, or restored since
         Map<TopicPartition, OffsetAndMetadata> committed = kafka.committed(closed, KAFKA_TIMEOUT);
         kafka.beginningOffsets(closed, KAFKA_TIMEOUT).forEach((id, earliest) ->

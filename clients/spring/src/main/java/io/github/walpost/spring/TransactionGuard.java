@@ -25,12 +25,15 @@ final class TransactionGuard {
     static final String MARK = "set_config('" + SETTING + "', 'on', true)";
 
     private final TransactionStatus status;
+    private final @Nullable Jpa jpa;
     private final BaseConnection driver;
     private final @Nullable String mark;
 
     /** Begins to guard a transaction that has selected {@link #MARK}. */
-    TransactionGuard(DataSource dataSource, TransactionStatus status) {
+    TransactionGuard(Database database, TransactionStatus status) {
         this.status = status;
+        this.jpa = database.jpa();
+        DataSource dataSource = database.dataSource();
         Connection connection = DataSourceUtils.getConnection(dataSource);
         try {
             this.driver = connection.unwrap(BaseConnection.class);
@@ -42,11 +45,13 @@ final class TransactionGuard {
         this.mark = driver.getParameterStatus(SETTING);
     }
 
-    /** Flushes JPA's changes, and fails unless the transaction can commit. */
+    /** Flushes JPA's changes as the commit would, and fails unless the transaction can commit. */
     void flushAndCheck() {
         check();
-        status.flush();
-        check();
+        if (jpa == null || !jpa.isFlushManual()) {
+            status.flush();
+            check();
+        }
     }
 
     void check() {

@@ -1,8 +1,11 @@
 package io.github.walpost.spring;
 
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.transaction.TransactionStatus;
@@ -12,6 +15,9 @@ import org.springframework.transaction.support.TransactionTemplate;
 
 /** Runs one consumer's transactions, at the isolation level READ COMMITTED. It joins the caller's transaction if there is one, as in a test. */
 final class Transactions {
+    private static final Logger LOG = LoggerFactory.getLogger(Transactions.class);
+
+    private final AtomicBoolean warned = new AtomicBoolean();
     private final Database database;
     private final JdbcTemplate jdbc;
     private final TransactionTemplate managed;
@@ -93,6 +99,10 @@ final class Transactions {
             readCommitted = known;
         }
         if (!known) {
+            if (warned.compareAndSet(false, true)) {
+                LOG.warn("The consumer's connections have another isolation level than READ COMMITTED, at which its listeners run. "
+                        + "A listener that relies on that level must lock the rows that it reads");
+            }
             jdbc.execute("set transaction isolation level read committed");
         }
         TransactionSynchronizationManager.setCurrentTransactionIsolationLevel(TransactionTemplate.ISOLATION_READ_COMMITTED);

@@ -1,7 +1,9 @@
 package io.github.walpost.spring;
 
 import java.time.Duration;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import org.jspecify.annotations.Nullable;
 import org.springframework.boot.context.properties.ConfigurationProperties;
@@ -18,6 +20,21 @@ import org.springframework.util.StringUtils;
  */
 @ConfigurationProperties(prefix = "walpost", ignoreUnknownFields = false)
 public record WalpostProperties(@DefaultValue Writer outbox, @DefaultValue Map<String, Consumer> consumers, @DefaultValue("true") boolean autoStartup) {
+    /**
+     * Drops the consumers that are another one's name in the environment. Spring binds the variable WALPOST_CONSUMERS_ORDERBILLING_BATCH
+     * to order-billing, but also adds a copy of that consumer as orderbilling.
+     */
+    public WalpostProperties {
+        Map<String, Consumer> distinct = new LinkedHashMap<>(consumers);
+        consumers.forEach((key, settings) -> {
+            String uniform = key.toLowerCase(Locale.ROOT).replaceAll("[-_]", "");
+            if (!uniform.equals(key)) {
+                distinct.remove(uniform, settings);
+            }
+        });
+        consumers = distinct;
+    }
+
     /**
      * The settings of the Outbox bean.
      *

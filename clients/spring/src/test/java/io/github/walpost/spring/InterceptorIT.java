@@ -20,15 +20,21 @@ import java.util.Objects;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.annotations.TenantId;
 import org.hibernate.context.spi.CurrentTenantIdentifierResolver;
 import org.hibernate.engine.jdbc.connections.spi.AbstractDataSourceBasedMultiTenantConnectionProviderImpl;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.hibernate.autoconfigure.HibernatePropertiesCustomizer;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.transaction.support.TransactionTemplate;
 import org.springframework.util.Assert;
 
@@ -165,6 +171,46 @@ class InterceptorIT {
         application.run(context -> assertThat(context).getFailure().hasMessageContaining("OutboxInterceptor"));
         application.withBean(OutboxInterceptor.class, () -> SET_TENANT).withPropertyValues("walpost.consumers.billing.batch=2")
                 .run(context -> assertThat(context).getFailure().hasMessageContaining("walpost.consumers.billing.batch"));
+    }
+
+    static final class Router extends AbstractRoutingDataSource {
+        Router(String defaultUrl, String tenantUrl) {
+            setDefaultTargetDataSource(new DriverManagerDataSource(defaultUrl));
+            setTargetDataSources(Map.of("a", new DriverManagerDataSource(tenantUrl)));
+            afterPropertiesSet();
+        }
+
+        @Override
+        protected Object determineCurrentLookupKey() {
+            return TENANT.get();
+        }
+    }
+
+    static class Inserter {
+        @Autowired
+        private JdbcTemplate jdbc;
+
+        @OutboxListener("OrderPlaced")
+        void insert(OutboxMessage event) {
+            jdbc.update("insert into effects values (?)", event.aggregateId());
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aRoutingDataSourceNeedsAnInterceptor(boolean proxied) {
+        String defaultUrl = TestService.createSchema();
+        String tenantUrl = TestService.createSchema();
+        String shared = TestService.connect(defaultUrl).queryForObject("select current_schema", String.class);
+        Stream.of(defaultUrl, tenantUrl).forEach(url -> TestService.connect(url).execute("create table effects (name text)"));
+        Router router = new Router(defaultUrl, tenantUrl);
+        ApplicationContextRunner application = TestService.withJdbc().withPropertyValues(new TestTopic("orders").consumer("schema=" + shared))
+                .withPropertyValues("spring.flyway.baseline-on-migrate=true").withBean(Inserter.class)
+                .withBean(DataSource.class, () -> proxied ? new LazyConnectionDataSourceProxy(router) : router);
+        application.run(context -> assertThat(context).getFailure().hasMessageContainingAll("AbstractRoutingDataSource", "OutboxInterceptor"));
+        application.withBean(OutboxInterceptor.class, () -> SET_TENANT)
+                .run(context -> context.getBean(OutboxTester.class).deliver(placed("routed").withTenantId("a")));
+        assertThat(TestService.connect(tenantUrl).queryForList("table effects", String.class)).containsExactly("routed");
     }
 
     /** Misbehaves as the event's aggregate id says. */

@@ -76,7 +76,7 @@ class KafkaIT {
                 "walpost.consumers.billing.outage-exceptions=java.net.ConnectException", "walpost.consumers.billing.sweep-keep=30d",
                 "walpost.consumers.audit.topics=" + topic, "walpost.consumers.audit.group=audit." + topic,
                 "walpost.consumers.audit.any-id=true", "walpost.consumers.audit.concurrency=2",
-                "walpost.consumers.audit.kafka.heartbeat.interval.ms=200").run(context -> {
+                "walpost.consumers.audit.kafka.fetch.max.wait.ms=200").run(context -> {
             Listeners listeners = context.getBean(Listeners.class);
             HealthIndicator health = context.getBean("walpostHealthIndicator", HealthIndicator.class);
             JdbcTemplate jdbc = context.getBean(JdbcTemplate.class);

@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
 
 import io.github.walpost.spring.TestService.OrderPlaced;
+import jakarta.persistence.EntityManagerFactory;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
@@ -23,12 +24,17 @@ import org.springframework.boot.jackson.autoconfigure.JacksonAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.boot.test.system.CapturedOutput;
 import org.springframework.boot.test.system.OutputCaptureExtension;
+import org.springframework.context.annotation.Bean;
+import org.springframework.core.env.SystemEnvironmentPropertySource;
 import org.springframework.core.io.ClassPathResource;
 import org.springframework.dao.DataAccessException;
 import org.springframework.dao.DuplicateKeyException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.kafka.core.DefaultKafkaProducerFactory;
+import org.springframework.kafka.transaction.KafkaTransactionManager;
+import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.Isolation;
@@ -74,7 +80,8 @@ class ListenerIT {
     }
 
     @Test
-    void choosesByTypeAndSchemaVersion() {
+    @ExtendWith(OutputCaptureExtension.class)
+    void choosesByTypeAndSchemaVersion(CapturedOutput log) {
         TestService.withJdbc().withPropertyValues(BILLING, "spring.datasource.hikari.transaction-isolation=TRANSACTION_SERIALIZABLE",
                 "spring.datasource.hikari.auto-commit=false").withBean(Billing.class).run(context -> {
             OutboxTester tester = context.getBean(OutboxTester.class);
@@ -90,6 +97,7 @@ class ListenerIT {
             assertThat(context.getBean(Billing.class).calls()).containsExactly("a 1 100", "a 2 100", new OrderPlaced(5));
             tester.resetConsumers();
             assertThat(tester.deliver(first)).isEqualTo("apply");
+            assertThat(log.getAll()).containsOnlyOnce("READ COMMITTED");
         });
     }
 
@@ -177,6 +185,12 @@ class ListenerIT {
         void handle() {}
     }
 
+    @Transactional(readOnly = true)
+    static class ReadOnly {
+        @OutboxListener("A")
+        void handle() {}
+    }
+
     static class Twice extends Plain {
         @OutboxListener("A")
         void handleAgain() {}
@@ -205,7 +219,8 @@ class ListenerIT {
     }
 
     @ParameterizedTest
-    @ValueSource(classes = {Asynchronous.class, Future.class, OwnTransaction.class, OtherManager.class, Isolated.class, Twice.class, TwoPayloads.class})
+    @ValueSource(classes = {Asynchronous.class, Future.class, OwnTransaction.class, OtherManager.class, Isolated.class, ReadOnly.class, Twice.class,
+        TwoPayloads.class})
     void refusesAListener(Class<?> listener) {
         withTwoDatabases(TestService.createSchema()).withPropertyValues(BILLING).withBean(listener)
                 .run(context -> assertThat(context).getFailure().hasMessageContaining(listener.getName()));
@@ -241,6 +256,39 @@ class ListenerIT {
         withTwoDatabases(url).withPropertyValues(BILLING, "walpost.consumers.billing." + setting, "walpost.outbox." + setting)
                 .withBean(Forwarder.class).run(context -> context.getBean(OutboxTester.class).deliver(placed("1")));
         assertThat(second.queryForObject("select count(*) from processed_events p, outbox_events o where p.xmin = o.xmin", Integer.class)).isOne();
+    }
+
+    @Test
+    void choosesTheOnlyManagerThatHasADataSource() {
+        TestService.withJpa().withPropertyValues(BILLING).withBean(Forwarder.class).withUserConfiguration(TwoManagers.class).run(context -> {
+            context.getBean(OutboxTester.class).deliver(placed("1"));
+            assertThat(TestService.select(context, "select count(*) from processed_events p, outbox_events o where p.xmin = o.xmin")).containsExactly("1");
+        });
+    }
+
+    static class TwoManagers {
+        @Bean
+        JpaTransactionManager transactionManager(EntityManagerFactory factory) {
+            return new JpaTransactionManager(factory);
+        }
+
+        @Bean
+        KafkaTransactionManager<String, String> kafkaTransactionManager() {
+            return new KafkaTransactionManager<>(new DefaultKafkaProducerFactory<>(Map.of("transactional.id", "billing-")));
+        }
+    }
+
+    @Test
+    void anEnvironmentVariableConfiguresAConsumerWithAHyphen() {
+        Map<String, Object> variables = Map.of("WALPOST_CONSUMERS_ORDERBILLING_BATCH", "7", "WALPOST_CONSUMERS_ORDERBILLING_KAFKA_CLIENT_RACK", "a");
+        withTwoDatabases(TestService.createSchema()).withPropertyValues("walpost.consumers.order-billing.topics=orders").withBean(Plain.class)
+                .withInitializer(context -> context.getEnvironment().getPropertySources()
+                        .addFirst(new SystemEnvironmentPropertySource("test-systemEnvironment", variables))).run(context -> {
+            assertThat(context.getBean(OutboxConsumers.class).statuses()).containsOnlyKeys("order-billing");
+            WalpostProperties.Consumer settings = context.getBean(WalpostProperties.class).consumers().get("order-billing");
+            assertThat(settings.batch()).isEqualTo(7);
+            assertThat(settings.kafka()).containsEntry("client.rack", "a");
+        });
     }
 
     static class Forwarder {

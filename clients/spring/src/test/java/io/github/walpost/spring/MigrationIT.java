@@ -4,6 +4,7 @@ import static io.github.walpost.spring.TestService.inTransaction;
 import static io.github.walpost.spring.TestService.placed;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatException;
+import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
 import java.util.UUID;
 import org.flywaydb.core.Flyway;
@@ -93,6 +94,22 @@ class MigrationIT {
         application.withPropertyValues("walpost.consumers.billing.schema=" + schema, "walpost.outbox.table=" + schema + ".outbox_events").run(context -> {
             inTransaction(context, () -> context.getBean(Outbox.class).emit(placed("1")));
             assertDeliversInto(context, schema);
+        });
+    }
+
+    @Test
+    void aNewSchemaDoesNotAbandonTheOldTables() throws Exception {
+        TestTopic topic = TestTopic.create(1);
+        topic.send(placed("1"));
+        String schema = newName();
+        ApplicationContextRunner application = withConsumer().withPropertyValues(topic.consumer());
+        application.withPropertyValues("walpost.auto-startup=true").run(context -> TestService.awaitRows(context, "select next_offset from consumer_starts", "1"));
+        application.withPropertyValues("walpost.consumers.billing.schema=" + schema).run(context -> {
+            String refusal = catchThrowableOfType(Fault.class, context.getBean(OutboxConsumers.class)::start).getMessage();
+            assertThat(refusal).contains("schema " + TestService.select(context, "select current_schema").get(0), "walpost.consumers.billing.schema");
+            context.getBean(JdbcTemplate.class).execute(refusal.substring(refusal.indexOf("delete from")));
+            context.getBean(OutboxConsumers.class).start();
+            TestService.awaitRows(context, "select next_offset from " + Database.quote(schema) + ".consumer_starts", "1");
         });
     }
 
