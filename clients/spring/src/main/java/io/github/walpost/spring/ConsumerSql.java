@@ -48,10 +48,12 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
      * @param message null if there is no event
      * @param trace the event's traceparent and tracestate, as far as it has them
      * @param due the parked event that can be applied after this one
+     * @param record the event's record, unless the event comes from the parked ones
      */
-    record Row(String outcome, @Nullable String reason, @Nullable OutboxMessage message, Map<String, String> trace, @Nullable UUID due) {
+    record Row(String outcome, @Nullable String reason, @Nullable OutboxMessage message, Map<String, String> trace, @Nullable UUID due,
+            @Nullable ConsumerRecord<byte[], byte[]> record) {
         /** The row of a tombstone, or of a retry that has found no event. */
-        static final Row NONE = new Row("none", null, null, Map.of(), null);
+        static final Row NONE = new Row("none", null, null, Map.of(), null, null);
 
         boolean isToApply() {
             return outcome.equals("apply");
@@ -234,7 +236,7 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
     /** Combines an event's row with the row of its successor, which follows if that is due. */
     private static Row addDue(List<Row> rows) {
         Row first = rows.isEmpty() ? Row.NONE : rows.get(0);
-        return rows.size() < 2 ? first : new Row(first.outcome(), first.reason(), first.message(), first.trace(), rows.get(1).due());
+        return rows.size() < 2 ? first : new Row(first.outcome(), first.reason(), first.message(), first.trace(), rows.get(1).due(), first.record());
     }
 
     /** Reads a row. The value, the topic and the headers come from the record if there is one. */
@@ -245,7 +247,7 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
             return Row.NONE;
         }
         if (outcome.equals("due")) {
-            return new Row(outcome, null, null, Map.of(), id);
+            return new Row(outcome, null, null, Map.of(), id, null);
         }
         Map<String, String> trace = new HashMap<>();
         for (String field : List.of("traceparent", "tracestate")) {
@@ -258,7 +260,7 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
         OutboxMessage message = new OutboxMessage(id, row.getString("aggregate_type"), row.getString("aggregate_id"), row.getString("event_type"),
                 payload, row.getObject("aggregate_version", Long.class), row.getInt("schema_version"), occurredAt == null ? null : occurredAt.toInstant(),
                 row.getString("tenant_id"), record == null ? row.getString("topic") : record.topic(), headers);
-        return new Row(outcome, row.getString("reason"), message, trace, null);
+        return new Row(outcome, row.getString("reason"), message, trace, null, record);
     }
 
     private static Headers readHeaders(ResultSet row) throws SQLException {

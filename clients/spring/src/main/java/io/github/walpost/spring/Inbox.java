@@ -4,20 +4,18 @@ import io.github.walpost.spring.ConsumerSql.Row;
 import java.sql.SQLTransientConnectionException;
 import java.time.Duration;
 import java.util.List;
-import java.util.Objects;
 import java.util.UUID;
 import java.util.function.Function;
-import java.util.stream.Stream;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.common.TopicPartition;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
-import org.springframework.core.NestedExceptionUtils;
 import org.springframework.util.ReflectionUtils;
 
 /** One consumer's handling of events: it attempts each one, and parks those that keep failing. */
-record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List<OutboxInterceptor> interceptors, Tracing tracing, Metrics metrics) {
+record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List<OutboxInterceptor> interceptors, Tracing tracing, Metrics metrics,
+        Failures failures) {
     private static final Logger LOG = LoggerFactory.getLogger(Inbox.class);
     /** A record gets a third attempt only if the first two took less time than this. */
     private static final Duration THIRD_ATTEMPT_WITHIN = Duration.ofSeconds(2);
@@ -27,14 +25,17 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
         long started = System.nanoTime();
         Function<@Nullable UUID, Row> query = known -> sql.receiveOne(position, record, handlers);
         Attempt attempt = attempt(query);
+        Throwable firstFailure = attempt.failure();
         for (int number = 1; needsParking(attempt) && !isOutage(attempt.failure()); number++) {
             if (number == 3 || number == 2 && since(started).compareTo(THIRD_ATTEMPT_WITHIN) >= 0) {
                 // The check keeps a restored database from holding the rewound events after this one.
                 park(attempt, record, () -> sql.checkBookmark(new TopicPartition(record.topic(), record.partition()), position));
                 return count(requireCommit(attempt(query)), since(started)); // moves the bookmark
             }
-            LOG.warn("Consumer {} failed on event {}, and will try again: {}", sql.name(), attempt.event(), Fault.describe(attempt.failure()));
             attempt = attempt(query);
+            if (attempt.isCommitted() && attempt.event() != null) {
+                LOG.warn("Consumer {} has applied event {} after a failure: {}", sql.name(), attempt.event(), Failures.summarize(firstFailure));
+            }
         }
         return count(requireCommit(attempt), since(started));
     }
@@ -51,7 +52,7 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
         }
         park(attempt, null, () -> {});
         metrics.countEvent("parked", since(started));
-        return new Row("gap", "failed", attempt.row().message(), attempt.row().trace(), null);
+        return new Row("gap", "failed", attempt.row().message(), attempt.row().trace(), null, null);
     }
 
     /** Applies a batch. After an exception, its records must be received one by one. */
@@ -104,16 +105,20 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
 
     /** Reports whether a failure or one of its causes means that the database or another service is down. */
     private boolean isOutage(Throwable failure) {
-        return Stream.iterate(failure, Objects::nonNull, Throwable::getCause).limit(100).anyMatch(cause -> cause instanceof SQLTransientConnectionException
+        return Failures.causes(failure).stream().anyMatch(cause -> cause instanceof SQLTransientConnectionException
                 || sql.settings().outageExceptions().stream().anyMatch(type -> type.isInstance(cause)));
     }
 
     private void park(Attempt attempt, @Nullable ConsumerRecord<byte[], byte[]> record, Runnable check) {
         transactions.inPlain(() -> {
             check.run();
-            sql.parkRecord(attempt.event(), NestedExceptionUtils.getMostSpecificCause(attempt.failure()).toString(), record);
+            sql.parkRecord(attempt.event(), Failures.format(attempt.failure()), record);
         });
-        LOG.error("Consumer {} failed on event {}, which is parked for a retry", sql.name(), attempt.event(), attempt.failure());
+        logFailure("Consumer {} failed on event {}, which is parked for a retry: {}", attempt);
+    }
+
+    private void logFailure(String format, Attempt attempt) {
+        LOG.atError().setCause(failures.limitTrace(attempt.failure())).log(format, sql.name(), attempt.event(), Failures.summarize(attempt.failure()));
     }
 
     private Row requireCommit(Attempt attempt) {
@@ -121,7 +126,7 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
             ReflectionUtils.rethrowRuntimeException(attempt.failure());
         }
         if (attempt.failure() != null) {
-            LOG.error("Consumer {} has applied event {}, but code after its commit failed", sql.name(), attempt.event(), attempt.failure());
+            logFailure("Consumer {} has applied event {}, but code after its commit failed: {}", attempt);
         }
         return attempt.row();
     }
@@ -133,7 +138,7 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
         return attempt;
     }
 
-    /** Counts a committed row, and logs an event that has had no effect. */
+    /** Counts a committed row, and logs an event that has had no effect, unless its failure has been logged. */
     private Row count(Row row, Duration took) {
         OutboxMessage message = row.message();
         if (message == null) {
@@ -146,7 +151,7 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
         }, took);
         if (row.outcome().equals("ignored")) {
             handlers.logIgnored(row);
-        } else if (!row.isToApply() && !row.outcome().equals("duplicate")) {
+        } else if (!row.isToApply() && !row.outcome().equals("duplicate") && !(row.outcome().equals("gap") && "failed".equals(row.reason()))) {
             LOG.warn("Consumer {} did not apply event {} of {} {}: {}", sql.name(), message.id(), message.aggregateType(), message.aggregateId(),
                     row.reason() == null ? row.outcome() : row.outcome() + ", parked as " + row.reason());
         }

@@ -11,6 +11,7 @@ import java.util.function.Function;
 import java.util.function.ToDoubleFunction;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import org.apache.kafka.clients.admin.Admin;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.kafka.core.ConsumerFactory;
@@ -94,8 +95,8 @@ final class MicrometerMetrics implements Metrics {
     }
 
     @Override
-    public void watch(Runner runner, Map<String, Object> kafkaProperties) {
-        watcher = Watcher.start(runner, sql, transactions, kafkaProperties);
+    public void watch(Runner runner, Admin admin) {
+        watcher = Watcher.start(runner, sql, transactions, admin);
     }
 
     @Override

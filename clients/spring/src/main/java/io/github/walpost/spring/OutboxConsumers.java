@@ -82,7 +82,7 @@ public class OutboxConsumers implements SmartInitializingSingleton, SmartLifecyc
         ConsumerSql sql = new ConsumerSql(database.jdbc(), key, group, settings);
         Transactions transactions = new Transactions(database);
         return new Inbox(sql, transactions, new Handlers(group, beans, database.manager(), json), interceptors, new Tracing(beans),
-                MICROMETER ? MicrometerMetrics.create(beans, sql, transactions) : Metrics.NONE);
+                MICROMETER ? MicrometerMetrics.create(beans, sql, transactions) : Metrics.NONE, new Failures());
     }
 
     private void addListeners(String beanName, Class<?> type) {

@@ -5,7 +5,10 @@ import java.sql.SQLException;
 import java.time.Instant;
 import java.time.OffsetDateTime;
 import java.util.List;
+import java.util.Map;
+import java.util.Set;
 import java.util.UUID;
+import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
 import org.springframework.util.Assert;
 
@@ -21,6 +24,12 @@ public final class ParkedEvents {
     public record Event(UUID id, String type, String aggregateType, String aggregateId, @Nullable Long version, @Nullable String tenantId,
             String reason, String error, int attempts, Instant parkedAt, @Nullable Instant nextAttemptAt) {}
 
+    private static final Set<String> WAITING = Set.of("gap", "held", "unhandled");
+    /** The warning for each reason whose events a retry can harm. */
+    private static final Map<String, String> RISKS = Map.of(
+            "too_old", "is older than the ids that the consumer has kept, so a retry can repeat its effect. Check that it has had none",
+            "crash", "has stopped a consumer's process, and can do so again. Check that the cause is fixed");
+
     private final ConsumerSql sql;
     private final Transactions transactions;
 
@@ -29,31 +38,67 @@ public final class ParkedEvents {
         this.transactions = transactions;
     }
 
-    /** Returns the oldest events. Those that only wait for an earlier event come last. */
+    /** Returns the oldest events. Those that only wait come last. */
     public List<Event> list(int limit) {
         Assert.isTrue(limit > 0, "The limit must be at least 1");
         String query = """
                 select event_id, event_type, aggregate_type, aggregate_id, aggregate_version, tenant_id, reason, error, attempts, parked_at,
                        case when reason = 'failed' and isfinite(next_attempt_at) then next_attempt_at end as next_attempt_at
-                  from %s where consumer = ? and resolved_at is null order by reason in ('gap', 'held'), seq limit ?""";
+                  from %s where consumer = ? and resolved_at is null order by reason in ('gap', 'held', 'unhandled'), seq limit ?""";
         return transactions.queryInPlain(() -> sql.jdbc().query(query.formatted(sql.qualify("parked_events")), ParkedEvents::toEvent, sql.name(), limit));
     }
 
-    /** Makes all failed events due, and returns their number. A running consumer attempts them within seconds. */
+    /** Makes the events due whose reason is {@code failed}, and returns their number. A running consumer attempts them within seconds. */
     public long retryAll() {
         return transactions.queryInPlain(() -> sql.retryEvents(null));
     }
 
-    /** Makes one event due, also one that is parked as {@code too_old}. It returns false if a retry cannot apply the event. */
+    /** Makes one event due, as {@link #retry(UUID, boolean)} does without force. */
     public boolean retry(UUID id) {
-        Assert.notNull(id, "The id is null");
-        return transactions.queryInPlain(() -> sql.retryEvents(id)) > 0;
+        return retry(id, false);
     }
 
-    /** Gives up an event for good, so that its aggregate continues. The reason is stored with the event. */
+    /**
+     * Makes one event due. It returns false if a retry cannot apply the event.
+     *
+     * @param force whether to accept an event that is parked as {@code too_old} or {@code crash}, which is otherwise an {@link IllegalStateException}
+     */
+    public boolean retry(UUID id, boolean force) {
+        return transactions.queryInPlain(() -> {
+            String risk = RISKS.get(lockState(id));
+            Assert.state(force || risk == null, () -> "Event " + id + " " + risk + ", and then retry it with force");
+            return sql.retryEvents(id) > 0;
+        });
+    }
+
+    /** Gives up an event for good, so that its aggregate continues. The reason is stored with the event. It refuses an event that only waits. */
     public void skip(UUID id, String why) {
         Assert.hasText(why, "Skipping an event needs a reason");
-        transactions.inPlain(() -> sql.skipEvent(id, why));
+        transactions.inPlain(() -> {
+            String state = lockState(id);
+            Assert.state(!WAITING.contains(state), () -> "Event " + id + " has not failed, but is parked as " + state
+                    + ". It is applied when the earlier event or the listener that it waits for is there");
+            sql.skipEvent(id, why);
+        });
+    }
+
+    /** Returns an event's resolution, or the reason for which it is still parked. */
+    String state(UUID id) {
+        return transactions.queryInPlain(() -> lockState(id));
+    }
+
+    /** Counts by reason the events that {@link #retryAll} leaves. */
+    Map<String, Long> countUnretried() {
+        String query = "select reason, events from " + sql.qualify("consumer_health") + " where consumer = ? and reason <> 'failed'";
+        return transactions.queryInPlain(() -> sql.jdbc().query(query, (row, number) -> Map.entry(row.getString(1), row.getLong(2)), sql.name()))
+                .stream().collect(Collectors.toMap(Map.Entry::getKey, Map.Entry::getValue));
+    }
+
+    /** Locks an event, and returns its state. That of an unknown event is empty. */
+    private String lockState(UUID id) {
+        Assert.notNull(id, "The id is null");
+        String query = "select coalesce(resolution, reason) from " + sql.qualify("parked_events") + " where consumer = ? and event_id = ? for update";
+        return sql.jdbc().queryForList(query, String.class, sql.name(), id).stream().findFirst().orElse("");
     }
 
     private static Event toEvent(ResultSet row, int number) throws SQLException {

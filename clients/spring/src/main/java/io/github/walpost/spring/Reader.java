@@ -109,6 +109,9 @@ final class Reader implements BatchConsumerAwareMessageListener<byte[], byte[]>,
 
     /** Processes a partition's records for one turn, and leaves the rest to the next poll. */
     private void read(Partition partition, List<ConsumerRecord<byte[], byte[]>> records, Consumer<?, ?> kafka) {
+        if (!advance(partition, records.get(0).offset())) {
+            return;
+        }
         Instant deadline = Instant.now().plus(TURN);
         int next = 0;
         while (next < records.size() && hasTime(deadline)) {
@@ -124,6 +127,19 @@ final class Reader implements BatchConsumerAwareMessageListener<byte[], byte[]>,
         if (next < records.size()) {
             kafka.seek(partition.id, records.get(next).offset());
         }
+    }
+
+    /**
+     * Follows the client to its next offset, and reports whether the partition is still open. The client passes transaction markers and
+     * compacted records, but also expired ones. After those the partition is closed, because opening it reports the loss.
+     */
+    private boolean advance(Partition partition, long next) {
+        if (next > partition.unread && runner.queryEarliestOffset(partition.id, KAFKA_TIMEOUT) > partition.unread) {
+            partition.position = null;
+            return false;
+        }
+        partition.unread = next;
+        return true;
     }
 
     private boolean hasTime(Instant deadline) {
@@ -234,7 +250,7 @@ final class Reader implements BatchConsumerAwareMessageListener<byte[], byte[]>,
         } else {
             kafka.committed(positions.keySet(), KAFKA_TIMEOUT);
             inbox.transactions().inPlain(() -> positions.forEach(sql::checkBookmark));
-            positions.keySet().forEach(id -> partitions.get(id).unread = kafka.position(id, KAFKA_TIMEOUT));
+            positions.keySet().forEach(id -> advance(partitions.get(id), kafka.position(id, KAFKA_TIMEOUT)));
         }
         checkedAt = Instant.now();
     }

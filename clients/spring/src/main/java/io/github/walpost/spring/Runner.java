@@ -15,6 +15,9 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.ListOffsetsOptions;
+import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.consumer.Consumer;
 import org.apache.kafka.clients.consumer.ConsumerConfig;
 import org.apache.kafka.common.TopicPartition;
@@ -45,7 +48,8 @@ final class Runner {
     private final ApplicationEventPublisher application;
     private final List<Reader> readers = new ArrayList<>();
     private final List<MessageListenerContainer> containers = new ArrayList<>();
-    private final Map<String, Object> config;
+    /** Asks Kafka about offsets and topics. A reading client's request would wait for its pending fetch. */
+    private final Admin admin;
     private final ScheduledExecutorService retryTimer;
     private final ScheduledExecutorService sweepTimer;
     private final Blockage retrying = new Blockage("retrying parked events");
@@ -65,7 +69,7 @@ final class Runner {
         this.application = application;
         this.retryTimer = Executors.newSingleThreadScheduledExecutor(new CustomizableThreadFactory("walpost-" + name + "-retry-"));
         this.sweepTimer = Executors.newSingleThreadScheduledExecutor(new CustomizableThreadFactory("walpost-" + name + "-sweep-"));
-        this.config = new HashMap<>(kafkaProperties);
+        Map<String, Object> config = new HashMap<>(kafkaProperties);
         config.putAll(settings.kafka());
         config.putIfAbsent(ConsumerConfig.MAX_POLL_RECORDS_CONFIG, Math.max(settings.batch(), ConsumerConfig.DEFAULT_MAX_POLL_RECORDS));
         config.put(ConsumerConfig.GROUP_ID_CONFIG, name);
@@ -80,6 +84,9 @@ final class Runner {
             readers.add(new Reader(this, inbox));
             containers.add(createContainer(factory, readers.get(i), i));
         }
+        Map<String, Object> adminConfig = new HashMap<>(config);
+        adminConfig.put(ConsumerConfig.CLIENT_ID_CONFIG, "walpost-" + name + "-admin");
+        this.admin = Admin.create(adminConfig);
     }
 
     private MessageListenerContainer createContainer(ConsumerFactory<byte[], byte[]> factory, Reader reader, int number) {
@@ -126,7 +133,7 @@ final class Runner {
         if (settings.sweepKeep() != null && !settings.sweepInterval().isZero()) {
             schedule(sweepTimer, settings.sweepInterval(), this::sweep);
         }
-        inbox.metrics().watch(this, config);
+        inbox.metrics().watch(this, admin);
     }
 
     /** Repeats a task. The first run comes early, so that a service that restarts often sweeps too. */
@@ -205,7 +212,16 @@ final class Runner {
             }
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
+        } finally {
+            admin.close(Duration.ZERO);
         }
+    }
+
+    /** Returns the offset of the oldest record that a partition still has. */
+    long queryEarliestOffset(TopicPartition partition, Duration timeout) {
+        ListOffsetsOptions options = new ListOffsetsOptions().timeoutMs((int) timeout.toMillis());
+        return admin.listOffsets(Map.of(partition, OffsetSpec.earliest()), options).partitionResult(partition)
+                .toCompletionStage().toCompletableFuture().join().offset();
     }
 
     boolean isStopping() {

@@ -1,6 +1,7 @@
 package io.github.walpost.spring;
 
 import io.github.walpost.spring.ConsumerSql.Row;
+import io.micrometer.common.KeyValues;
 import io.micrometer.observation.Observation;
 import io.micrometer.observation.ObservationRegistry;
 import io.micrometer.observation.transport.ReceiverContext;
@@ -43,10 +44,10 @@ final class Tracing {
     Span start(String consumer, Row row) {
         OutboxMessage event = row.message();
         Observation observation = Observation.createNotStarted("walpost.listener", () -> toContext(row), registry.obtain())
-                .contextualName(event.topic() + " process")
+                .contextualName("process " + event.topic())
                 .lowCardinalityKeyValue("consumer", consumer)
                 .lowCardinalityKeyValue("event.type", event.type())
-                .highCardinalityKeyValue("messaging.message.id", event.id().toString())
+                .highCardinalityKeyValues(toAttributes(consumer, row))
                 .start();
         Observation.Scope scope = observation.openScope();
         if (!OPENTELEMETRY || micrometerTraceparent().isPresent()) {
@@ -57,6 +58,15 @@ final class Tracing {
             restore.run();
             scope.close();
         });
+    }
+
+    /** Returns a span's attributes, as OpenTelemetry's messaging conventions name them. They are not tags of the timer. */
+    private static KeyValues toAttributes(String consumer, Row row) {
+        KeyValues attributes = KeyValues.of("messaging.system", "kafka", "messaging.operation.name", "process", "messaging.operation.type", "process",
+                "messaging.destination.name", row.message().topic(), "messaging.consumer.group.name", consumer,
+                "messaging.message.id", row.message().id().toString(), "walpost.event.type", row.message().type());
+        return row.record() == null ? attributes : attributes.and("messaging.destination.partition.id", String.valueOf(row.record().partition()),
+                "messaging.kafka.offset", String.valueOf(row.record().offset()));
     }
 
     private static ReceiverContext<Row> toContext(Row row) {
@@ -92,7 +102,7 @@ final class Tracing {
         void end(@Nullable Throwable failure) {
             leave();
             if (failure != null) {
-                observation.error(failure);
+                observation.highCardinalityKeyValue("error.type", failure.getClass().getName()).error(failure);
             }
             observation.stop();
         }

@@ -17,6 +17,7 @@ import org.springframework.boot.actuate.endpoint.annotation.Selector;
 import org.springframework.boot.actuate.endpoint.annotation.WriteOperation;
 import org.springframework.boot.actuate.endpoint.web.WebEndpointResponse;
 import org.springframework.dao.DataAccessException;
+import org.springframework.util.Assert;
 
 /** The Actuator endpoint for the consumers' {@link ParkedEvents}. Nobody has access to it by default. */
 @Endpoint(id = "walpost", defaultAccess = Access.NONE)
@@ -43,14 +44,31 @@ public class WalpostEndpoint {
         });
     }
 
+    /** Makes the failed events due, and counts those that it leaves by their reason. */
     @WriteOperation
     public WebEndpointResponse<Map<String, ?>> retryAll(@Selector String consumer) {
-        return respond(() -> Map.of("due", consumers.parkedEvents(consumer).retryAll()));
+        return respond(() -> {
+            ParkedEvents events = consumers.parkedEvents(consumer);
+            return Map.of("left", events.countUnretried(), "due", events.retryAll());
+        });
     }
 
     @WriteOperation
     public WebEndpointResponse<Map<String, ?>> retry(@Selector String consumer, @Selector UUID id) {
-        return respond(() -> Map.of("due", consumers.parkedEvents(consumer).retry(id) ? 1L : 0L));
+        return respond(() -> retryOne(consumers.parkedEvents(consumer), id, false));
+    }
+
+    /** Retries an event whose path ends in /force. With a parameter instead, every retry would need a JSON body. */
+    @WriteOperation
+    public WebEndpointResponse<Map<String, ?>> force(@Selector String consumer, @Selector UUID id, @Selector String action) {
+        return respond(() -> {
+            Assert.isTrue(action.equals("force"), "Only /force may follow the event's id");
+            return retryOne(consumers.parkedEvents(consumer), id, true);
+        });
+    }
+
+    private static Map<String, ?> retryOne(ParkedEvents events, UUID id, boolean force) {
+        return events.retry(id, force) ? Map.of("due", 1L) : Map.of("due", 0L, "state", events.state(id));
     }
 
     @DeleteOperation

@@ -1,7 +1,6 @@
 package io.github.walpost.spring;
 
 import java.time.Duration;
-import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
@@ -10,7 +9,6 @@ import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
-import org.apache.kafka.clients.CommonClientConfigs;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.common.KafkaFuture;
@@ -21,7 +19,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.scheduling.concurrent.CustomizableThreadFactory;
 
-/** Reads the values of one consumer's gauges. It has its own threads and Kafka client, so they keep moving while a listener hangs. */
+/** Reads the values of one consumer's gauges. It has its own threads, so they keep moving while a listener hangs. */
 final class Watcher {
     private static final Logger LOG = LoggerFactory.getLogger(Watcher.class);
     private static final Duration TABLES_INTERVAL = Duration.ofSeconds(30);
@@ -39,17 +37,15 @@ final class Watcher {
     private volatile Map<TopicPartition, Long> ends = Map.of();
     private volatile int missingTopics;
 
-    private Watcher(Runner runner, ConsumerSql sql, Map<String, Object> kafkaProperties) {
+    private Watcher(Runner runner, ConsumerSql sql, Admin admin) {
         this.runner = runner;
         this.sql = sql;
-        Map<String, Object> config = new HashMap<>(kafkaProperties);
-        config.put(CommonClientConfigs.CLIENT_ID_CONFIG, "walpost-" + sql.name() + "-metrics");
-        this.admin = Admin.create(config);
+        this.admin = admin;
         this.timers = Executors.newScheduledThreadPool(3, new CustomizableThreadFactory("walpost-" + sql.name() + "-metrics-"));
     }
 
-    static Watcher start(Runner runner, ConsumerSql sql, Transactions transactions, Map<String, Object> kafkaProperties) {
-        Watcher watcher = new Watcher(runner, sql, kafkaProperties);
+    static Watcher start(Runner runner, ConsumerSql sql, Transactions transactions, Admin admin) {
+        Watcher watcher = new Watcher(runner, sql, admin);
         watcher.repeat(TABLES_INTERVAL, () -> transactions.queryInPlain(watcher::readTallies), tallies -> watcher.tallies = tallies);
         watcher.repeat(KAFKA_INTERVAL, watcher::readEnds, ends -> watcher.ends = ends == null ? watcher.ends : ends);
         watcher.repeat(KAFKA_INTERVAL, watcher::countMissingTopics, missing -> watcher.missingTopics = missing == null ? watcher.missingTopics : missing);
@@ -58,7 +54,6 @@ final class Watcher {
 
     void stop() {
         timers.shutdownNow();
-        admin.close(Duration.ZERO);
     }
 
     /** Repeats a query, and stores its result, or null after a failure. The consumer itself reports outages. */

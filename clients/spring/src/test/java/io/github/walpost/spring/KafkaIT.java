@@ -70,7 +70,7 @@ class KafkaIT {
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", TestService.variable("KAFKA_BROKERS")))) {
             admin.createTopics(List.of(new NewTopic(topic, 2, (short) 1))).all().get();
         }
-        TestService.withJdbc().withBean(Listeners.class).withPropertyValues("walpost.auto-startup=true",
+        TestService.withJdbc().withBean(Listeners.class).withPropertyValues("walpost.auto-startup=true", "management.health.walpost.enabled=true",
                 "spring.datasource.hikari.auto-commit=false", "spring.kafka.consumer.group-id=own", "spring.kafka.consumer.auto-offset-reset=latest",
                 "walpost.consumers.billing.topics=" + topic, "walpost.consumers.billing.group=billing." + topic,
                 "walpost.consumers.billing.outage-exceptions=java.net.ConnectException", "walpost.consumers.billing.sweep-keep=30d",

@@ -12,17 +12,27 @@ import io.micrometer.prometheusmetrics.PrometheusConfig;
 import io.micrometer.prometheusmetrics.PrometheusMeterRegistry;
 import java.net.ConnectException;
 import java.sql.Connection;
+import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.RecordsToDelete;
+import org.apache.kafka.common.TopicPartition;
 import org.assertj.core.api.InstanceOfAssertFactories;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.boot.health.contributor.Status;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.ApplicationContext;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.util.Assert;
@@ -98,7 +108,7 @@ class OperationsIT {
         TestTopic topic = TestTopic.create(1);
         List<OutboxEvent> events = Stream.of("bad skipped", "bad skipped", "bad one", "bad other").map(TestService::placed).toList();
         ApplicationContextRunner application = withListener(topic).withPropertyValues("management.endpoints.web.exposure.include=*");
-        application.run(context -> assertThat(context).doesNotHaveBean(WalpostEndpoint.class));
+        application.run(context -> assertThat(context).doesNotHaveBean(WalpostEndpoint.class).doesNotHaveBean("walpostHealthIndicator"));
         topic.send(0, events);
         application.withPropertyValues("management.endpoint.walpost.access=UNRESTRICTED").run(context -> {
             start(context);
@@ -119,10 +129,77 @@ class OperationsIT {
             endpoint.skip("billing", events.get(0).id(), "invoiced by hand");
             assertThat(endpoint.retry("billing", events.get(2).id()).getBody()).isEqualTo(Map.of("due", 1L));
             awaitRows(context, UNRESOLVED, "bad other");
-            assertThat(endpoint.retryAll("billing").getBody()).isEqualTo(Map.of("due", 1L));
+            assertThat(endpoint.retryAll("billing").getBody().get("due")).isEqualTo(1L);
             awaitRows(context, UNRESOLVED);
+            assertThat(endpoint.retry("billing", events.get(2).id()).getBody()).isEqualTo(Map.of("due", 0L, "state", "applied"));
             assertThat(select(context, "select resolution from parked_events order by seq"))
                     .containsExactly("discarded: invoiced by hand", "applied", "applied", "applied");
+        });
+    }
+
+    @Test
+    void actionsOnEveryListedEventNeitherRepeatNorDiscardAnEffect() throws Exception {
+        TestTopic topic = TestTopic.create(1);
+        OutboxEvent old = placed("old").withId(EventIds.derive(Instant.now().minus(Duration.ofDays(60)), "old"));
+        List<OutboxEvent> events = List.of(placed("bad"), placed("bad"), placed("bad"), old);
+        topic.send(0, events);
+        withListener(topic).run(context -> {
+            WalpostEndpoint endpoint = new WalpostEndpoint(context.getBean(OutboxConsumers.class));
+            context.getBean(JdbcTemplate.class).update("insert into consumer_floors values (?, now() - interval '30 days')", topic.name());
+            start(context);
+            awaitRows(context, "select reason from parked_events", "failed", "held", "held", "too_old");
+            context.getBean(OutboxConsumers.class).stop();
+            context.getBean(Listener.class).broken = false;
+            assertThat(endpoint.retryAll("billing").getBody()).isEqualTo(Map.of("due", 1L, "left", Map.of("held", 2L, "too_old", 1L)));
+            assertThat(events.stream().map(event -> endpoint.retry("billing", event.id()).getStatus())).containsExactly(200, 200, 200, 400);
+            assertThat(events.stream().limit(3).map(event -> endpoint.skip("billing", event.id(), "all").getStatus())).containsExactly(200, 400, 400);
+            assertThat(endpoint.force("billing", old.id(), "other").getStatus()).isEqualTo(400);
+            context.getBean(OutboxConsumers.class).start();
+            awaitRows(context, UNRESOLVED, "old");
+            assertThat(endpoint.force("billing", old.id(), "force").getBody()).isEqualTo(Map.of("due", 1L));
+            awaitRows(context, "select resolution from parked_events", "discarded: all", "applied", "applied", "applied");
+        });
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    @ExtendWith(OutputCaptureExtension.class)
+    void aParkedEventHasItsPlaceAndCausesButNoParametersAndOneLineInTheLog(boolean jdbcBatch, CapturedOutput log) throws Exception {
+        TestTopic topic = TestTopic.create(1);
+        List<OutboxEvent> events = Stream.of("1", "2", "3").map(TestService::placed).toList();
+        topic.send(0, events);
+        TestService.withJdbc().withPropertyValues(topic.consumer()).withBean(shop.Accounts.class, jdbcBatch).run(context -> {
+            context.getBean(JdbcTemplate.class).execute("create table accounts (password text check (length(password) > 20))");
+            start(context);
+            awaitRows(context, "select next_offset from consumer_starts", "3");
+            assertThat(select(context, "select distinct error from parked_events")).singleElement(InstanceOfAssertFactories.STRING)
+                    .contains("could not open the account", "shop.Accounts.insert(Accounts.java:", "DataIntegrityViolationException", "23514")
+                    .doesNotContain("secret");
+            context.getBean(OutboxConsumers.class).stop();
+            events.forEach(event -> assertThat(log.getAll()).containsOnlyOnce(event.id().toString()));
+            assertThat(log.getAll()).containsOnlyOnce("could not open the account");
+        });
+    }
+
+    @Test
+    void expiredRecordsCountAsLostButMarkersDoNot() throws Exception {
+        TestTopic topic = TestTopic.create(1);
+        TopicPartition partition = new TopicPartition(topic.name(), 0);
+        topic.sendInTransaction(placed("first"));
+        withListener(topic).run(context -> {
+            start(context);
+            awaitRows(context, "select next_offset from consumer_starts", "1");
+            topic.sendInTransaction(placed("hangs"));
+            awaitSamples(topic, "lag_records 2.0");
+            await().atMost(PATIENCE).until(() -> registry.get("walpost.consumer.blocked.seconds").gauge().value() > 2); // its pending fetch has ended
+            topic.send(0, Stream.of("4", "5", "6", "7").map(TestService::placed).toList());
+            try (Admin admin = Admin.create(Map.of("bootstrap.servers", TestService.variable("KAFKA_BROKERS")))) {
+                admin.deleteRecords(Map.of(partition, RecordsToDelete.beforeOffset(7))).all().get();
+            }
+            awaitSamples(topic, "lost_records_total 0.0");
+            context.getBean(Listener.class).released.countDown();
+            awaitRows(context, "select next_offset from consumer_starts", "8");
+            awaitSamples(topic, "lost_records_total 4.0", "messages_total{outcome=\"applied\"} 3.0"); // the offsets 3 to 6
         });
     }
 
@@ -131,7 +208,7 @@ class OperationsIT {
     void healthNamesEachBlockageWithItsOwnError() throws Exception {
         TestTopic topic = TestTopic.create(4);
         topic.send(placed("bad hangs"));
-        withListener(topic, "outage-exceptions=java.net.ConnectException").run(context -> {
+        withListener(topic, "outage-exceptions=java.net.ConnectException").withPropertyValues("management.health.walpost.enabled=true").run(context -> {
             start(context);
             OutboxConsumers consumers = context.getBean(OutboxConsumers.class);
             HealthIndicator health = context.getBean("walpostHealthIndicator", HealthIndicator.class);

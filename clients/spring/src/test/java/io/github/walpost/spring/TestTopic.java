@@ -42,6 +42,18 @@ record TestTopic(String name) {
         sendAll(events.stream().map(event -> toRecord(partition, event)).toList());
     }
 
+    /** Sends an event as a connector with transactions would, so that a marker follows it. */
+    void sendInTransaction(OutboxEvent event) {
+        Map<String, Object> config = new HashMap<>(BROKERS);
+        config.put("transactional.id", name);
+        try (var producer = new KafkaProducer<>(config, new StringSerializer(), new ByteArraySerializer())) {
+            producer.initTransactions();
+            producer.beginTransaction();
+            producer.send(toRecord(0, event));
+            producer.commitTransaction();
+        }
+    }
+
     static void sendAll(List<ProducerRecord<String, byte[]>> records) throws Exception {
         try (var producer = new KafkaProducer<>(BROKERS, new StringSerializer(), new ByteArraySerializer())) {
             for (var sent : records.stream().map(producer::send).toList()) {

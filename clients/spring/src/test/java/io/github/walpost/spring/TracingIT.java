@@ -84,6 +84,12 @@ class TracingIT {
                 awaitRows(context, TRACES, "a1 " + "1".repeat(32), "a2 " + "2".repeat(32), "b1 " + "3".repeat(32));
                 context.getBean(OutboxConsumers.class).stop();
                 assertThat(spans).extracting(MutableSpan::parentId).containsExactly(PARENT, PARENT, PARENT);
+                MutableSpan first = spans.get(0);
+                String topic = first.tag("messaging.destination.name");
+                assertThat(first.name()).isEqualTo("process " + topic);
+                assertThat(first.kind()).isEqualTo(brave.Span.Kind.CONSUMER);
+                assertThat(first.tags()).containsAllEntriesOf(Map.of("messaging.system", "kafka", "messaging.operation.type", "process",
+                        "messaging.consumer.group.name", topic, "messaging.destination.partition.id", "0", "messaging.kafka.offset", "1"));
                 assertThat(select(context, "select traceparent from outbox_events order by seq"))
                         .isEqualTo(spans.stream().map(span -> "00-" + span.traceId() + "-" + span.id() + "-01").toList());
             });
