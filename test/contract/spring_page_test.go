@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/manual"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/proc"
@@ -76,11 +77,13 @@ func checkPageService(t *testing.T) {
 	a.checkInvoicesAfterKills("orders", "invoice")
 }
 
-// checkPageTenants runs a service with a schema for each tenant. The events of tenants without one fail, and the page's commands repair them.
+// checkPageTenants runs a service with a schema for each tenant, and with TLS and SASL.
+// The events of tenants without a schema fail, and the page's commands repair them.
 func checkPageTenants(t *testing.T) {
 	schemas, operate := manual.Read(t, "reference/spring.md", "A schema for each tenant"), readSpringPage(t, "Operate")
 	files := readPageFiles(t, "spring-boot-starter-webmvc", "spring-boot-starter-actuator")
-	files[pageProperties] += schemas.Block("walpost.outbox.table") + operate.Block("management.endpoint.walpost")
+	files[pageProperties] += schemas.Block("walpost.outbox.table") + operate.Block("management.endpoint.walpost") +
+		manual.Read(t, "reference/spring.md", "TLS and SASL").Block("SASL_SSL")
 	maps.Copy(files, map[string]string{
 		"src/main/java/shop/Tenants.java":           pageTenantImports + schemas.Block("class Tenants"),
 		"src/main/java/shop/TenantInterceptor.java": pageTenantImports + readSpringPage(t, "Tenants").Block("class TenantInterceptor"),
@@ -92,7 +95,11 @@ func checkPageTenants(t *testing.T) {
 	port, err := proc.ReservePort()
 	must.OK(t, err)
 	t.Cleanup(port.Release)
-	a.example.env = append(a.example.env, "SERVER_ADDRESS=127.0.0.1", "SERVER_PORT="+strconv.Itoa(port.Number))
+	secured := testkit.PrivateKafka(t, kafkaserver.Options{SASL: true, TLS: true})
+	a.brokers = secured.Addr()
+	a.example.env = append(a.example.env, "SERVER_ADDRESS=127.0.0.1", "SERVER_PORT="+strconv.Itoa(port.Number),
+		"SPRING_KAFKA_BOOTSTRAPSERVERS="+secured.SASLTLSAddr()[0],
+		"KAFKA_USER="+kafkaserver.User, "KAFKA_PASSWORD="+kafkaserver.Password, "KAFKA_CA_FILE="+secured.CAFile())
 	curl := func(line, tenant string) string {
 		t.Helper()
 		var id string
@@ -134,6 +141,9 @@ func checkPageTenants(t *testing.T) {
 	awaitUnresolved(1)
 	curl(operate.Line("# retry all"), "")
 	awaitUnresolved(0)
+	if answer := curl("curl -X POST localhost:8080/actuator/walpost/billing/$ID/force", "single"); !strings.Contains(answer, `"state":"applied"`) {
+		t.Errorf("a forced retry of an applied event answers %s", answer)
+	}
 	for _, tenant := range []string{"ready", "single", "rest"} {
 		if got := a.number(`select count(*) from `+tenant+`.invoice where order_id = $1`, tenant); got != 1 {
 			t.Errorf("tenant %s has %d invoices for its order, want 1", tenant, got)
