@@ -44,6 +44,7 @@ class IdiomsIT {
 
         void call(int number) {
             Method method = number % 2 == 0 ? idiom : ReflectionUtils.findMethod(idiom.getDeclaringClass(), "probe", int.class);
+            ReflectionUtils.makeAccessible(method);
             ReflectionUtils.invokeMethod(method, service, number);
         }
     }
