@@ -105,13 +105,18 @@ class BaseConsumer(ABC, Generic[P]):
         with self._repairing() as repairs:
             return repairs.list_events(reason, event_type, limit)
 
-    def retry_events(self, event_id: UUID | str | None = None, *, event_type: str | None = None) -> int:
-        """Make one failed event due, or those of a type, or all. Return their number."""
+    def retry_events(
+        self, event_id: UUID | str | None = None, *, event_type: str | None = None, force: bool = False
+    ) -> int:
+        """Make one failed event due, or those of a type, or all. Return their number.
+
+        An event that is parked as too_old or crash needs its id and force, because its retry can do harm.
+        """
         with self._repairing() as repairs:
-            return repairs.retry_events(event_id, event_type)
+            return repairs.retry_events(event_id, event_type, force)
 
     def skip_event(self, event_id: UUID | str, why: str) -> None:
-        """Give up an aggregate's next parked event for good, so that the events after it can run."""
+        """Give up a failed event for good, so that the events after it can run."""
         with self._repairing() as repairs:
             repairs.skip_event(event_id, why)
 

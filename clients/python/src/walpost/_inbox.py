@@ -9,7 +9,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from walpost._database import Database
-from walpost._errors import causes, describe, logger
+from walpost._errors import causes, describe, format_failure, logger
 from walpost._event import Event
 from walpost._functions import Delivery, Functions, Record
 from walpost._handlers import Handlers
@@ -154,7 +154,7 @@ class Inbox:
         return any(isinstance(cause, tuple(self._settings.outage_exceptions)) for cause in causes(error))
 
     def _park(self, failure: Failure, record: Record | None) -> None:
-        self.sql.park_record(failure.event.id, describe(failure.error), record)
+        self.sql.park_record(failure.event.id, format_failure(failure.error), record)
         message = "Consumer %s parked event %s of %s %r for a retry: %s"
         event, error = failure
         values = (event.id, event.aggregate_type, event.aggregate_id, _describe_in_one_line(error))

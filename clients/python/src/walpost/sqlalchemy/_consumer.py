@@ -67,9 +67,11 @@ class Consumer(BaseConsumer[[Event, S]], Generic[S]):
         """Return the parked events, as parked_events does."""
         return await self._await(partial(self.parked_events, reason=reason, event_type=event_type, limit=limit))
 
-    async def aretry_events(self, event_id: UUID | str | None = None, *, event_type: str | None = None) -> int:
+    async def aretry_events(
+        self, event_id: UUID | str | None = None, *, event_type: str | None = None, force: bool = False
+    ) -> int:
         """Make failed events due, as retry_events does."""
-        return await self._await(partial(self.retry_events, event_id, event_type=event_type))
+        return await self._await(partial(self.retry_events, event_id, event_type=event_type, force=force))
 
     async def askip_event(self, event_id: UUID | str, why: str) -> None:
         """Give up a parked event, as skip_event does."""
