@@ -1,5 +1,6 @@
 """The admin's view of the table parked_events."""
 
+from datetime import datetime
 from typing import Any
 
 from django.db import models
@@ -38,6 +39,8 @@ class ParkedEvent(models.Model):
     attempts: Any = models.IntegerField()
     parked_at: Any = models.DateTimeField()
     resolved_at: Any = models.DateTimeField(null=True)
+    resolution: Any = models.TextField(null=True)
+    next_attempt: datetime | None  # the admin annotates it, because the drivers cannot read the column's infinity
 
     dumped = _NoRows()  # the first manager is the default
     objects: Any = models.Manager()
