@@ -14,6 +14,7 @@ from inboxes import BILLING, FAILED, open_inbox, receive
 from pydantic import BaseModel, Field
 
 import walpost.psycopg
+from walpost import Event
 from walpost._payloads import create_decoder
 
 COMPAT = Path(__file__).parents[3] / "test/compat/testdata"
@@ -55,6 +56,40 @@ def test_typed_payloads_reach_the_handler(framework: Framework) -> None:
     for event in framework.tester().emitted():
         framework.tester().deliver(billing, event)
     assert received == [PLACED, PLACED, LINE]
+
+
+def test_the_annotation_chooses_the_payloads_class(db: psycopg.Connection) -> None:
+    def model(event: Event[Line], _: object) -> None:
+        received.append(event.payload)
+
+    def quoted(event: "Event[list[Line] | None]", _: "OnlyForTypeCheckers") -> None:  # noqa: F821
+        received.append(event.payload)
+
+    def record(event: Event["Placed"], _: object) -> None:
+        received.append(event.payload)
+
+    def plain(event: Event[dict[str, str]], _: object) -> None:
+        received.append(event.payload)
+
+    received: list[object] = []
+    billing = walpost.psycopg.Consumer(URL, **BILLING)
+    for handler, payload in (model, LINE), (quoted, [LINE]), (record, PLACED), (plain, LINE):
+        assert billing.on(handler.__name__)(handler) is handler
+        walpost.psycopg.OutboxTester(db).deliver(billing, Event.of("order", 1, handler.__name__, payload))
+    assert received == [LINE, [LINE], PLACED, {"unitPrice": "0.10"}]
+
+
+def test_an_annotation_must_be_known_and_agree_with_the_argument() -> None:
+    def model(event: Event[Line], _: object) -> None: ...
+
+    def unknown(event: "Event[Later]", _: object) -> None: ...  # noqa: F821
+
+    billing = walpost.psycopg.Consumer(URL, **BILLING)
+    for handler, payload in (model, Placed), (model, dict), (unknown, None):
+        with pytest.raises(TypeError, match="payload="):
+            billing.on("Placed", payload=payload)(handler)
+    billing.on("Placed", payload=Line)(model)
+    billing.on("Paid", payload=Line)(unknown)
 
 
 def test_an_invalid_payload_is_parked(db: psycopg.Connection) -> None:

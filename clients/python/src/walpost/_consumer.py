@@ -9,9 +9,10 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial
-from typing import Any, Generic, ParamSpec, Unpack
+from typing import Any, Generic, ParamSpec, TypeVar, Unpack
 from uuid import UUID
 
+from walpost._annotations import choose_payload
 from walpost._database import Database
 from walpost._endpoints import serve_endpoints
 from walpost._errors import describe, logger
@@ -27,6 +28,7 @@ from walpost._stored_types import GRACE, StoredTypes
 
 # The parameters of a framework's handlers.
 P = ParamSpec("P")
+H = TypeVar("H", bound=Callable[..., Any])
 # A job runs in a thread or a task of its own until the consumer stops.
 Job = Callable[[Offload], None]
 
@@ -60,17 +62,18 @@ class BaseConsumer(ABC, Generic[P]):
         schema_versions: Collection[int] = (1,),
         aggregate_type: str | None = None,
         payload: object = None,
-    ) -> Callable[[Callable[P, Any]], Callable[P, Any]]:
+    ) -> Callable[[H], H]:
         """Register the decorated function as the handler of these event types.
 
         It runs in the transaction that records the event as applied. If it keeps failing, the event is parked.
-        With a class as payload, pydantic validates the event's payload as that class.
+        pydantic validates the payload as the model or dataclass in its annotation Event[...], or as the type payload.
         """
         if not event_types or not schema_versions or not all(isinstance(each, str) for each in event_types):
             raise TypeError('a handler needs an event type and a schema version, as in @consumer.on("OrderPlaced")')
-        decode = None if payload is None else create_decoder(payload)
 
-        def register(handler: Callable[P, Any]) -> Callable[P, Any]:
+        def register(handler: H) -> H:
+            kind = choose_payload(handler, payload)
+            decode = None if kind is None else create_decoder(kind)
             if not self._may_be_async:
                 require_kind(handler, asynchronous=False)
             for event_type in event_types:

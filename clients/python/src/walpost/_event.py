@@ -76,7 +76,7 @@ class Event(Generic[Payload]):
 
     @cached_property
     def payload(self) -> Payload:
-        """The record's value, decoded as JSON, or as the class that its handler has chosen with payload=."""
+        """The record's value, decoded as JSON, or as the class that its handler has chosen."""
         return cast(Payload, None if self.value is None else json.loads(self.value))
 
     def derive_id(self, prefix: str) -> UUID:

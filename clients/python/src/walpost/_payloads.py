@@ -52,7 +52,7 @@ def create_decoder(kind: Any) -> Decoder:
     try:
         from pydantic import TypeAdapter
     except ImportError as error:
-        raise ImportError("a handler with payload= needs pydantic 2: pip install pydantic") from error
+        raise ImportError("a handler with a payload class needs pydantic 2: pip install pydantic") from error
     adapter = TypeAdapter(kind)
     if _reads_envelopes(kind):
         return lambda value: adapter.validate_json(value or b"null")
