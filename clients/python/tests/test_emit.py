@@ -12,7 +12,7 @@ import pytest
 import sqlalchemy
 from asgiref.sync import async_to_sync
 from django.db import IntegrityError, transaction
-from frameworks import URL, Framework, column, create_async, url_for
+from frameworks import URL, Framework, column, url_for
 from opentelemetry import trace
 from psycopg.types.json import set_json_dumps
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
@@ -121,43 +121,55 @@ def test_sqlalchemy_refuses_autocommit(db: psycopg.Connection, driver: str) -> N
         walpost.sqlalchemy.emit(session, *PLACED)
 
 
-def test_sqlalchemy_refuses_an_event_after_its_changes_commit(db: psycopg.Connection) -> None:
-    def announce(handle: Session | sqlalchemy.Connection, key: str) -> None:
-        walpost.sqlalchemy.emit(handle, "order", key, "Placed", {})
+@pytest.mark.parametrize(
+    ("steps", "warnings"),
+    [
+        ("commit emit", 1),
+        ("commit emit savepoint undo", 1),
+        ("commit savepoint emit release", 1),
+        ("commit emit commit", 0),
+        ("commit emit rollback", 0),
+        ("commit savepoint savepoint emit release undo", 0),
+        ("savepoint release emit", 0),
+        ("bind commit emit", 0),
+    ],
+)
+def test_sqlalchemy_warns_of_an_event_that_is_lost_after_a_commit(
+    db: psycopg.Connection, caplog: pytest.LogCaptureFixture, steps: str, warnings: int
+) -> None:
+    engine = sqlalchemy.create_engine(url_for("psycopg"), poolclass=sqlalchemy.NullPool)
+    with engine.connect() as connection, Session(connection if "bind" in steps else engine) as session:
+        actions = {
+            "commit": session.commit,
+            "rollback": session.rollback,
+            "emit": lambda: (session.get(Effect, "1"), walpost.sqlalchemy.emit(session, *PLACED)),
+            "savepoint": session.begin_nested,
+            "release": lambda: session.get_nested_transaction().commit(),
+            "undo": lambda: session.get_nested_transaction().rollback(),
+        }
+        for step in steps.removeprefix("bind").split():
+            actions[step]()
+    assert [record.levelname for record in caplog.records] == ["WARNING"] * warnings
 
-    def commit_new(key: str) -> Effect:
-        effect = Effect(id=key)
-        session.add(effect)
-        with session.begin_nested():
-            pass
-        session.commit()
-        return effect
 
-    with Session(sqlalchemy.create_engine(url_for("psycopg"))) as session:
-        with pytest.raises(NoTransactionError, match=r"session.connection\(\)"):
-            announce(session, commit_new("late").id)
-        announce(session, "unrelated")
-        session.commit()
+@pytest.mark.parametrize("sign", ["statement", "flush"])
+def test_sqlalchemy_emits_where_the_session_writes(db: psycopg.Connection, sign: str) -> None:
+    primary, replica = (sqlalchemy.create_engine(url_for("psycopg"), poolclass=sqlalchemy.NullPool) for _ in range(2))
 
-        key = commit_new("connection").id
-        announce(session.connection(), key)
-        session.commit()
+    class Routing(Session):
+        def get_bind(self, mapper: object = None, clause: object = None) -> sqlalchemy.Engine:
+            writes = self._flushing if sign == "flush" else isinstance(clause, sqlalchemy.Update)
+            return primary if writes else replica
 
-        commit_new("explicit")
-        with session.begin():
-            announce(session, "explicit")
-
-        key = commit_new("core").id
-        session.execute(sqlalchemy.update(Effect).values(id=Effect.id))
-        announce(session, key)
-        session.commit()
-
-        session.add(effect := Effect(id="twice"))
-        for _ in range(2):
-            announce(session, effect.id)
-            session.commit()
-    expected = ["unrelated", "connection", "explicit", "core", "twice", "twice"]
-    assert column(db, "select aggregate_id from outbox_events order by seq") == expected
+    db.execute("insert into effect values ('1')")
+    with Routing() as session, session.begin():
+        if sign == "flush":
+            session.add(Effect(id="2"))
+        else:
+            session.execute(sqlalchemy.update(Effect.__table__).values(id="2"))
+        walpost.sqlalchemy.emit(session, *PLACED)
+    newest = "select xmin::text from effect order by id desc limit 1"
+    assert column(db, "select xmin::text from outbox_events") == column(db, newest)
 
 
 @pytest.mark.parametrize(
@@ -253,18 +265,3 @@ def test_aemit_with_sqlalchemy(db: psycopg.Connection, driver: str) -> None:
 
     asyncio.run(place())
     assert db.execute("select payload, headers from outbox_events").fetchall() == [(PLACED[3], {"a": "b"})]
-
-
-def test_the_hint_for_a_late_event_works_with_an_async_session(db: psycopg.Connection) -> None:
-    async def place() -> None:
-        async with AsyncSession(create_async("asyncpg")) as session:
-            session.add(effect := Effect(id="1"))
-            await session.commit()
-            await session.refresh(effect)
-            with pytest.raises(NoTransactionError, match=r"aemit\(await session.connection\(\)"):
-                await walpost.sqlalchemy.aemit(session, *PLACED)
-            await walpost.sqlalchemy.aemit(await session.connection(), *PLACED)
-            await session.commit()
-
-    asyncio.run(place())
-    assert column(db, "select aggregate_id from outbox_events") == ["1"]

@@ -17,6 +17,7 @@ from asgiref.sync import async_to_sync, sync_to_async
 from django.db import close_old_connections, connections, transaction
 from frameworks import URL, AsyncSQLAlchemy, Framework, column, create_async, url_for
 from inboxes import BILLING, FAILED, LOSE_CONNECTION, create_record, open_inbox, receive
+from psycopg import sql
 from sqlalchemy.orm import Session
 
 import walpost
@@ -219,9 +220,9 @@ def test_a_handler_cannot_end_its_transaction(framework: Framework, db: psycopg.
     def end(event: Event, *handle: Any) -> None:
         framework.execute(f"insert into effect values ('{event.version}')", *handle)
         if event.version == 2:
-            for sql in statement, "insert into effect values ('later')":
+            for text in statement, "insert into effect values ('later')":
                 with suppress(RuntimeError):
-                    framework.execute(sql, *handle)
+                    framework.execute(text, *handle)
 
     with open_inbox(billing) as inbox:
         for version in 3, 2, 1:  # the last one releases the others
@@ -237,8 +238,8 @@ def test_each_released_event_has_its_own_transaction(framework: Framework, db: p
     @billing.on("Placed")
     def note(event: Event, *handle: Any) -> None:
         assert event.headers[-1] == ('a "{name}" \\', "é".encode())
-        for sql in "savepoint s", "rollback to savepoint s", "insert into effect values (pg_current_xact_id())":
-            framework.execute(sql, *handle)
+        for text in "savepoint s", "rollback to savepoint s", "insert into effect values (pg_current_xact_id())":
+            framework.execute(text, *handle)
 
     with open_inbox(billing) as inbox:
         for version in 3, 2, 1:
@@ -282,7 +283,7 @@ def test_an_outage_in_a_task_group_parks_nothing(db: psycopg.Connection) -> None
     assert column(db, FAILED) == []
 
 
-@pytest.mark.parametrize("method", ["rollback", "close", "connection().commit", "connection().rollback"])
+@pytest.mark.parametrize("method", ["rollback", "invalidate", "connection().commit", "connection().rollback"])
 def test_a_session_cannot_end_its_transaction(db: psycopg.Connection, method: str) -> None:
     billing = walpost.sqlalchemy.Consumer(sqlalchemy.create_engine(url_for("psycopg")), **BILLING)
 
@@ -323,14 +324,25 @@ def test_odd_ids_and_times_reach_the_handler(framework: Framework) -> None:
     assert times == [None, datetime(2026, 1, 2, tzinfo=UTC)]
 
 
-def test_the_default_isolation_level_does_not_matter(framework: Framework, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("PGOPTIONS", "-c default_transaction_isolation=serializable")
-    with open_inbox(framework.consumer(**BILLING)) as inbox:
-        assert not inbox.retry(None)
-        assert not inbox.retry(None)
+@pytest.mark.parametrize("level", ["serializable", "repeatable read"])
+def test_a_higher_isolation_level_is_lowered_only_with_consent(
+    framework: Framework, db: psycopg.Connection, level: str
+) -> None:
+    name = sql.Identifier(db.info.dbname)
+    db.execute(sql.SQL("alter database {} set default_transaction_isolation = {}").format(name, level))
+    try:
+        refusing = framework.consumer(**BILLING)
+        with pytest.raises(walpost.ConsumerStoppedError, match="read_committed=True"):
+            open_inbox(refusing)
+        assert refusing.parked_events() == []
+        with open_inbox(framework.consumer(**BILLING, read_committed=True)) as inbox:
+            assert not inbox.retry(None)
+            assert not inbox.retry(None)
+    finally:
+        db.execute(sql.SQL("alter database {} reset default_transaction_isolation").format(name))
 
 
-def test_a_sessions_commit_only_flushes(db: psycopg.Connection) -> None:
+def test_a_sessions_commit_only_joins(db: psycopg.Connection) -> None:
     billing = walpost.sqlalchemy.Consumer(sqlalchemy.create_engine(url_for("psycopg")), **BILLING)
 
     @billing.on("Placed")

@@ -1,17 +1,32 @@
 """A handler's SQLAlchemy session, with the hooks and the state that applications attach to it."""
 
+import asyncio
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import psycopg
 import pytest
 import sqlalchemy
-from frameworks import column, url_for
+from frameworks import column, create_async, url_for
 from inboxes import BILLING, FAILED, create_record, open_inbox, receive
-from sqlalchemy.orm import Session, scoped_session, sessionmaker
-from test_emit import Effect
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.orm import Mapped, Session, mapped_column, scoped_session, sessionmaker
+from test_emit import Base, Effect
 
 import walpost.sqlalchemy
 from walpost import Event
+from walpost._errors import sqlstate
+
+UNREACHABLE = "postgresql+psycopg://127.0.0.1:1/production"
+
+
+class Stock(Base):
+    __tablename__ = "stock"
+
+    id: Mapped[int] = mapped_column(primary_key=True)
+    count: Mapped[int]
 
 
 @pytest.fixture
@@ -60,3 +75,149 @@ def test_a_before_commit_hook_sees_every_handlers_objects(
             for record in records:
                 inbox.receive(0, record)
     assert column(db, "select aggregate_id::int from outbox_events order by seq") == list(range(size))
+
+
+def test_a_failed_hook_affects_no_other(
+    db: psycopg.Connection, sessions: sessionmaker[Session], caplog: pytest.LogCaptureFixture
+) -> None:
+    billing = walpost.sqlalchemy.Consumer(sessions, **BILLING)
+    queued = []
+
+    @billing.on("Placed")
+    def queue(event: Event, session: Session) -> None:
+        sqlalchemy.event.listen(session, "after_commit", lambda _: queued.append(2 // int(event.aggregate_id)))
+        session.commit()
+
+    records = [create_record(str(offset), offset) for offset in range(3)]
+    with open_inbox(billing) as inbox:
+        assert not inbox.receive_batch(0, [*records, create_record("3", 3, schema_version=2)])
+        assert inbox.receive_batch(0, records)
+    assert (queued, [record.levelname for record in caplog.records]) == ([2, 1], ["ERROR"])
+
+
+@pytest.mark.parametrize("failure", ["handler", "commit"])
+def test_a_failed_events_hooks_see_one_rollback(
+    db: psycopg.Connection, sessions: sessionmaker[Session], failure: str
+) -> None:
+    db.execute("create table deferred (id int unique deferrable initially deferred)")
+    calls = []
+    for name in "after_commit", "after_rollback":
+        sqlalchemy.event.listen(sessions, name, lambda _, name=name: calls.append(name))
+    billing = walpost.sqlalchemy.Consumer(sessions, **BILLING)
+
+    @billing.on("Placed")
+    def fail(event: Event, session: Session) -> None:
+        calls.append("handler")
+        session.execute(sqlalchemy.text("insert into deferred values (1), (1)"))
+        session.commit()
+        assert failure != "handler"
+
+    with open_inbox(billing) as inbox:
+        receive(inbox, "1")
+    assert calls[:4] == ["handler", "after_rollback"] * 2
+
+
+def test_a_read_only_connection_leaves_the_pool(db: psycopg.Connection, sessions: sessionmaker[Session]) -> None:
+    billing = walpost.sqlalchemy.Consumer(sessions, **BILLING)
+    billing.on("Placed")(lambda *_: None)
+    with open_inbox(billing) as inbox:
+        with sessions.begin() as session:
+            session.execute(sqlalchemy.text("set default_transaction_read_only = on"))
+        with pytest.raises(sqlalchemy.exc.DBAPIError) as refused:
+            receive(inbox, "1")
+        receive(inbox, "1")
+    assert (sqlstate(refused.value), column(db, "select count(*) from processed_events")) == ("25006", [1])
+
+
+def test_a_session_without_one_writer_is_refused() -> None:
+    billing = walpost.sqlalchemy.Consumer(
+        sessionmaker(binds={Effect: sqlalchemy.create_engine(UNREACHABLE)}), **BILLING
+    )
+    billing.on("Placed")(print)
+    with pytest.raises(ValueError, match="one engine"):
+        billing.run()
+
+
+def test_an_engine_for_each_session_still_writes_in_the_consumers_transaction(db: psycopg.Connection) -> None:
+    def create_session() -> Session:
+        return Session(sqlalchemy.create_engine(url_for("psycopg"), poolclass=sqlalchemy.NullPool))
+
+    billing = walpost.sqlalchemy.Consumer(create_session, **BILLING)
+    billing.on("Placed")(lambda event, session: session.add(Effect(id="1")))
+    with open_inbox(billing) as inbox:
+        receive(inbox, "1")
+    assert column(db, "select xmin::text from effect") == column(db, "select xmin::text from processed_events")
+
+
+def test_two_running_handlers_cannot_share_a_scope(db: psycopg.Connection, sessions: sessionmaker[Session]) -> None:
+    scoped = scoped_session(sessions, scopefunc=lambda: None)
+    first, second = (walpost.sqlalchemy.Consumer(scoped, **BILLING | {"group": group}) for group in "ab")
+    running, finished = threading.Event(), threading.Event()
+
+    @first.on("Placed")
+    @second.on("Placed")
+    def add(event: Event, session: Session) -> None:
+        running.set()
+        assert finished.wait(60)
+        scoped.add(Effect(id=event.aggregate_id))
+
+    with open_inbox(first) as slow, open_inbox(second) as other, ThreadPoolExecutor(1) as thread:
+        applied = thread.submit(receive, slow, "first")
+        assert running.wait(60)
+        receive(other, "second")
+        finished.set()
+        applied.result()
+    assert (column(db, "select id from effect"), column(db, FAILED)) == (["first"], ["second"])
+
+
+@pytest.mark.parametrize("setup", ["scoped", "unreachable", "unbound"])
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_deliver_uses_the_consumers_sessions_on_the_tests_connection(
+    db: psycopg.Connection, sessions: sessionmaker[Session], setup: str, in_transaction: bool
+) -> None:
+    db.execute("create table stock (id int primary key, count int); create schema other")
+    scoped = scoped_session(sessions)
+    engine = sqlalchemy.create_engine(UNREACHABLE) if setup == "unreachable" else None
+    own = scoped if setup == "scoped" else sessionmaker(engine)
+    billing = walpost.sqlalchemy.Consumer(own, **BILLING)
+    counts = []
+
+    @billing.on("Placed")
+    def take(event: Event, session: Session) -> None:
+        with session.begin():
+            stock = session.get(Stock, 1)
+            stock.count -= 1
+            session.execute(sqlalchemy.delete(Stock).where(Stock.id == 2))
+            session.flush()
+            session.execute(sqlalchemy.text("set local search_path = other, public"))
+            sqlalchemy.event.listen(session, "after_commit", lambda _: counts.append(stock.count))
+
+    with closing(scoped()) as session:
+        session.add_all(stocks := [Stock(id=1, count=5), Stock(id=2, count=5)])
+        if not in_transaction:
+            session.commit()
+        for _ in range(2):
+            assert walpost.sqlalchemy.OutboxTester(scoped).deliver(billing, Event.of("a", 1, "Placed", {})) == "apply"
+        assert (counts, vars(stocks[0])["count"], list(session)) == ([4, 3], 3, stocks[:1])
+        assert (scoped(), session.in_transaction()) == (session, in_transaction)
+        assert "other" not in session.scalar(sqlalchemy.text("show search_path"))
+    assert column(db, "select count from stock") == ([] if in_transaction else [3])
+
+
+def test_deliver_refreshes_an_asynchronous_tests_objects(db: psycopg.Connection) -> None:
+    db.execute("create table stock (id int primary key, count int)")
+    billing = walpost.sqlalchemy.Consumer(create_async_engine(UNREACHABLE), **BILLING)
+
+    @billing.on("Placed")
+    async def take(event: Event, session: AsyncSession) -> None:
+        await session.execute(sqlalchemy.text("update stock set count = count - 1"))
+        await session.commit()
+
+    async def test() -> None:
+        async with AsyncSession(create_async("asyncpg")) as session:
+            session.add(stock := Stock(id=1, count=5))
+            await walpost.sqlalchemy.AsyncOutboxTester(session).deliver(billing, Event.of("order", 1, "Placed", {}))
+            assert stock.count == 4
+
+    asyncio.run(test())
+    assert column(db, "select count from stock") == []

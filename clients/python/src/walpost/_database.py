@@ -4,8 +4,10 @@ import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
+from contextvars import copy_context
 from typing import Any
 
+from walpost._errors import ConsumerStoppedError
 from walpost._event import Event
 
 Handler = Callable[..., object]
@@ -16,16 +18,30 @@ IDLE = 0
 IN_TRANSACTION = 2
 FAILED = 3
 
+# READ_ONLY is the SQLSTATE of a write on a read-only connection, which stays so after a failover has ended.
+READ_ONLY = "25006"
+
 _ENDS_TRANSACTION = re.compile(
     r"(^\s*end|(^|;)\s*(commit|rollback|abort))(\s+(work|transaction|and|no|chain))*\s*(;\s*)?$", re.IGNORECASE
 )
-_ENDED = "the handler has ended its transaction, which only the consumer may do"
+# These statements leave something on the connection, which a request would close.
+_OUTLIVES_TRANSACTION = re.compile(
+    r"(^|;)\s*(set\s+(?!\s|(local|constraints|transaction)\b)|create\s+temp(?![^;]*on\s+commit\s+drop))"
+    r"|set_config\s*\([^;]*?,\s*false\s*\)|advisory_lock(_shared)?\s*\(",
+    re.IGNORECASE,
+)
 
 
 class Database(ABC):
     """One worker's connection, through its framework."""
 
-    _refused = False
+    # How a handler opens a savepoint in this framework.
+    _savepoint: str
+
+    def __init__(self, may_lower_isolation: bool = True) -> None:
+        self._may_lower_isolation = may_lower_isolation
+        self._refused = False
+        self._has_leftovers = False
 
     @abstractmethod
     def format_upgrade_hint(self, schema: str | None) -> str:
@@ -44,35 +60,54 @@ class Database(ABC):
         self.query(sql, parameters)
 
     def call(self, handler: Handler, event: Event) -> object:
-        """Call a handler in the current transaction, and return its result. Fail unless the transaction can commit."""
+        """Call a handler in the current transaction, and return its result. Fail unless the transaction can commit.
+
+        The handler gets a copy of the context, so that a variable such as its tenant does not reach the next one.
+        """
         self._refused = False
-        result = self._invoke(handler, event)
+        result = copy_context().run(self._invoke, handler, event)
         status = self._get_status()
         if status == FAILED:
-            raise RuntimeError("the handler has caught a database error, or has marked its transaction for a rollback")
+            raise RuntimeError(
+                "the handler has caught a database error, or has marked its transaction for a rollback: "
+                f"to undo a part of its work, use {self._savepoint}"
+            )
         if self._refused or status != IN_TRANSACTION:
-            raise RuntimeError(_ENDED)
+            self._refuse()
         return result
+
+    def check_isolation(self, level: str) -> None:
+        """Refuse to lower the application's isolation level, on which its handlers may rely, without its consent."""
+        if level in ("repeatable read", "serializable") and not self._may_lower_isolation:
+            raise ConsumerStoppedError(
+                f"the connection's isolation level is {level}, but handlers run at read committed: "
+                "lock the rows that a handler reads and then changes, and pass read_committed=True to the consumer"
+            )
 
     def check_statement(self, sql: object) -> None:
         """Refuse a handler's statement that would end the transaction, or would run after its end."""
         if self._get_status() == IDLE or (isinstance(sql, str) and _ENDS_TRANSACTION.search(sql)):
             self._refuse()
+        if isinstance(sql, str) and _OUTLIVES_TRANSACTION.search(sql):
+            self._has_leftovers = True
 
     def probe(self) -> None:  # noqa: B027
         """Fail if a handler has caught a statement's error that the driver's status does not show."""
 
     def clear(self) -> None:  # noqa: B027
-        """Forget the objects of a batch's previous handler, or fail the batch if its commit would need them."""
+        """Fail a batch before its next handler, if handlers must not share a transaction."""
 
     def is_reusable(self) -> bool:
-        """Report whether another transaction can follow a failed one."""
-        return True
+        """Report whether another transaction can follow on this connection."""
+        return not self._has_leftovers
 
     def _refuse(self) -> None:
         """Raise an error in the handler, whose event fails even if it catches that error."""
         self._refused = True
-        raise RuntimeError(_ENDED)
+        raise RuntimeError(
+            "the handler has ended its transaction, which only the consumer may do: "
+            f"to undo a part of its work, use {self._savepoint}"
+        )
 
     @abstractmethod
     def _invoke(self, handler: Handler, event: Event) -> object:

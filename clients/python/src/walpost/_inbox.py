@@ -103,6 +103,7 @@ class Inbox:
             logger.info("Consumer %s repeats a batch one by one: %s", self._settings.group, describe(error))
             self._recover()
             return False
+        self._recover()
         self._metrics.count_attempts("applied", handled)
         seconds = (time.monotonic() - began) / len(records)
         for delivery in deliveries:
@@ -143,6 +144,7 @@ class Inbox:
             self._recover()
             return Failure(handled, error)
         if handled is not None:
+            self._recover()
             self._metrics.count_attempts("applied", 1)
         return delivery
 

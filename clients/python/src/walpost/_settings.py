@@ -16,6 +16,7 @@ class ConsumerOptions(TypedDict, total=False):
     kafka: Mapping[str, Any]
     from_beginning: bool | None
     any_id: bool
+    read_committed: bool
     sweep_keep: timedelta | None
     sweep_interval: timedelta
     outage_exceptions: Sequence[type[BaseException]]
@@ -33,6 +34,7 @@ class Settings:
     kafka: Mapping[str, Any] = field(default_factory=dict, repr=False)
     from_beginning: bool | None = None
     any_id: bool = False
+    read_committed: bool = False
     sweep_keep: timedelta | None = None
     sweep_interval: timedelta = timedelta(hours=1)
     outage_exceptions: Sequence[type[BaseException]] = ()

@@ -26,6 +26,9 @@ select {event_id}::text, {aggregate_type}, {aggregate_id}::text, {event_type}, {
 # A savepoint's release checks no deferred constraint. The exception undoes the change of their mode.
 _CHECK_CONSTRAINTS = """
 do $$ begin set constraints all immediate; raise sqlstate 'WP999'; exception when sqlstate 'WP999' then end $$"""
+# Nor does it end a SET LOCAL, with which a handler may have chosen its tenant.
+_GET_SETTINGS = "select current_setting('role'), current_setting('search_path')"
+_SET_SETTINGS = "select set_config('role', %s, true), set_config('search_path', %s, true)"
 
 
 class BaseTester(ABC):
@@ -76,8 +79,10 @@ class BaseTester(ABC):
                     if delivery.event.type and delivery.reason != "failed" and not handlers.has(delivery.event):
                         handlers.log_ignored(delivery.event)
                         return delivery._replace(outcome="ignored")
+                    [usual] = sql.database.query(_GET_SETTINGS)
                     handlers.call(sql.database, delivery.event)
                     sql.database.query(_CHECK_CONSTRAINTS)
+                    sql.database.query(_SET_SETTINGS, usual)
                 return delivery
 
         record = _to_record(event, event.topic or consumer._settings.topics[0])

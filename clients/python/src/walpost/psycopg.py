@@ -9,6 +9,7 @@ from uuid import UUID
 from psycopg import AsyncConnection, BaseConnection, Connection, IsolationLevel, Rollback
 from psycopg.adapt import PyFormat
 from psycopg.rows import tuple_row
+from psycopg.sql import Composable
 from psycopg.types.json import Jsonb
 
 from walpost._consumer import BaseConsumer
@@ -80,14 +81,17 @@ def _get_encoder(connection: BaseConnection[Any]) -> Encoder:
 
 
 class _Database(Database):
-    def __init__(self, connection: Connection[Any]) -> None:
+    _savepoint = "connection.transaction()"
+
+    def __init__(self, connection: Connection[Any], *, may_lower_isolation: bool = True) -> None:
+        super().__init__(may_lower_isolation)
         self._connection = connection
         self._cursor = connection.cursor(row_factory=tuple_row)
         check_statement = self.check_statement
 
         class CheckedCursor(connection.cursor_factory):  # type: ignore[name-defined,misc]
             def execute(self, query: object, *args: Any, **kwargs: Any) -> Any:
-                check_statement(query)
+                check_statement(query.as_string(self) if isinstance(query, Composable) else query)
                 return super().execute(query, *args, **kwargs)
 
         self._checked_cursor = CheckedCursor
@@ -108,17 +112,19 @@ class _Database(Database):
         self.query(sql, parameters)
 
     def is_reusable(self) -> bool:
-        return self._get_status() == IDLE
+        return super().is_reusable() and self._get_status() == IDLE
 
     def _invoke(self, handler: Handler, event: Event) -> object:
         connection = self._connection
         usual_cursor, connection.cursor_factory = connection.cursor_factory, self._checked_cursor
+        usual_rows = connection.row_factory
         try:
             return handler(event, connection)
         except Rollback as error:  # the transaction's block would swallow it
             raise RuntimeError("the handler rolled the transaction back") from error
         finally:
             connection.cursor_factory = usual_cursor
+            connection.row_factory = usual_rows
 
     def _get_status(self) -> int:
         return self._connection.pgconn.transaction_status
@@ -138,14 +144,22 @@ class Consumer(BaseConsumer[[Event, Connection[Any]]]):
             )
         self._database = database
 
+    def _borrow(self) -> AbstractContextManager[Database]:
+        return self._connect(check_isolation=False)
+
     @contextmanager
-    def _connect(self) -> Iterator[Database]:
+    def _connect(self, check_isolation: bool = True) -> Iterator[Database]:
         database = self._database
         with closing(Connection.connect(database) if isinstance(database, str) else database()) as connection:
             connection.commit()  # the function may have run SET
             connection.autocommit = False  # no statement commits by itself after a handler has ended the transaction
+            own = _Database(connection, may_lower_isolation=self._settings.read_committed)
+            with own.transaction():
+                [(level,)] = own.query("show transaction_isolation")
             connection.isolation_level = IsolationLevel.READ_COMMITTED
-            yield _Database(connection)
+            if check_isolation:
+                own.check_isolation(level)
+            yield own
 
 
 class OutboxTester(BaseTester):

@@ -43,7 +43,7 @@ class Consumer(BaseConsumer[[Event]]):
     @contextmanager
     def _connect(self) -> Iterator[Database]:
         try:
-            yield ConsumerDatabase(self._alias)
+            yield ConsumerDatabase(self._alias, may_lower_isolation=self._settings.read_committed)
         finally:
             connections.close_all()
 

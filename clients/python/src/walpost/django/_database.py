@@ -8,8 +8,8 @@ from typing import Any
 
 from django.db import connections, transaction
 
-from walpost._database import FAILED, Database, Handler, Rows
-from walpost._errors import logger
+from walpost._database import FAILED, READ_ONLY, Database, Handler, Rows
+from walpost._errors import logger, sqlstate
 from walpost._event import Event
 from walpost.django._guard import checking_queries
 
@@ -17,7 +17,10 @@ from walpost.django._guard import checking_queries
 class AliasDatabase(Database):
     """The calling thread's connection to one of Django's databases."""
 
-    def __init__(self, alias: str) -> None:
+    _savepoint = "a nested atomic()"
+
+    def __init__(self, alias: str, *, may_lower_isolation: bool = True) -> None:
+        super().__init__(may_lower_isolation)
         self._connection: Any = connections[alias]
         self._checked_driver: object = None
         self._is_read_committed = False
@@ -55,12 +58,13 @@ class AliasDatabase(Database):
 
     def is_reusable(self) -> bool:
         driver = self._connection.connection
-        return driver is None or not driver.closed
+        return super().is_reusable() and (driver is None or not driver.closed)
 
     def _set_isolation(self) -> None:
         """Set the transaction's isolation level, unless the connection's default is right."""
         if self._connection.connection is not self._checked_driver:
             [(default,)] = self.query("show transaction_isolation")  # unlike a query, it leaves the level changeable
+            self.check_isolation(default)
             self._is_read_committed = default == "read committed"
             self._checked_driver = self._connection.connection
         if not self._is_read_committed:
@@ -68,13 +72,29 @@ class AliasDatabase(Database):
 
     def _invoke(self, handler: Handler, event: Event) -> object:
         connection = self._connection
-        with checking_queries(connection, self.check_statement):
+        with checking_queries(connection, self.check_statement), self._keeping_contexts():
             result = handler(event)
-        if self._callbacks is not None:
-            # Django would drop the callbacks after one that fails. The context keeps the handler's trace.
-            self._callbacks += [partial(copy_context().run, callback) for _, callback, _ in connection.run_on_commit]
+        if self._callbacks is not None:  # Django would drop the callbacks after one that fails
+            self._callbacks += [callback for _, callback, _ in connection.run_on_commit]
             connection.run_on_commit.clear()
         return result
+
+    @contextmanager
+    def _keeping_contexts(self) -> Iterator[None]:
+        """Let each on_commit callback run with the context variables of its registration, such as a tenant."""
+        connection = self._connection
+        register = connection.on_commit
+
+        def on_commit(func: Callable[[], object], robust: bool = False) -> None:
+            if self._callbacks is not None and callable(func):
+                func = partial(copy_context().run, func)
+            register(func, robust)
+
+        connection.on_commit = on_commit
+        try:
+            yield
+        finally:
+            del connection.on_commit
 
     def _get_status(self) -> int:
         if self._connection.needs_rollback:
@@ -88,8 +108,13 @@ class ConsumerDatabase(AliasDatabase):
     @contextmanager
     def transaction(self) -> Iterator[None]:
         self._enable_autocommit()
-        with super().transaction():
-            yield
+        try:
+            with super().transaction():
+                yield
+        except Exception as error:
+            if sqlstate(error) == READ_ONLY and self._connection.connection is not None:
+                self._connection.connection.close()  # or Django's pool would keep it
+            raise
 
     def query_in_autocommit(self, sql: str, parameters: Sequence[object]) -> None:
         self._enable_autocommit()

@@ -30,7 +30,9 @@ class OutboxTester(BaseTester):
         super().create_tables(schema or get_schema())
 
     def _get_database(self, consumer: BaseConsumer[...] | None) -> Database:
-        return AliasDatabase(self._alias if consumer is None else cast(Consumer, consumer)._alias)
+        if consumer is None:
+            return AliasDatabase(self._alias)
+        return AliasDatabase(cast(Consumer, consumer)._alias, may_lower_isolation=consumer._settings.read_committed)
 
 
 def discount_test_transactions() -> None:

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, nullcontext
+from contextvars import Context, copy_context
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, overload
 from uuid import UUID
@@ -14,11 +15,13 @@ from sqlalchemy.util import await_only, greenlet_spawn
 
 from walpost._consumer import BaseConsumer, Job, finish_all
 from walpost._database import Database
+from walpost._errors import describe
 from walpost._event import Event
 from walpost._reader import Run
 from walpost._repairs import ParkedEvent
 from walpost._settings import ConsumerOptions
-from walpost.sqlalchemy._database import SessionDatabase
+from walpost.sqlalchemy._database import SessionDatabase, find_engine
+from walpost.sqlalchemy._sessions import Factory, create_session
 
 if TYPE_CHECKING:  # the module needs greenlet, and typing has defaults only from Python 3.13
     import typing_extensions
@@ -59,7 +62,8 @@ class Consumer(BaseConsumer[[Event, S]], Generic[S]):
         if not callable(database):
             raise TypeError("a consumer must be able to reconnect: pass an engine or a sessionmaker")
         self._may_be_async = not isinstance(database, sessionmaker) or not issubclass(database.class_, Session)
-        self._sessions: Callable[[], Any] = database
+        self._sessions: Factory = database
+        self._context: Context | None = None
 
     async def aparked_events(
         self, *, reason: str | None = None, event_type: str | None = None, limit: int = 100
@@ -80,32 +84,27 @@ class Consumer(BaseConsumer[[Event, S]], Generic[S]):
     async def _await(self, function: Callable[[], T]) -> T:
         return await (greenlet_spawn(function) if self._is_async() else asyncio.to_thread(function))
 
-    def _create_own_session(self) -> Any:
-        """Create a session that is not the caller's, even if the sessions are scoped."""
-        return getattr(self._sessions, "session_factory", self._sessions)()
-
-    def _create_handlers_session(self) -> Any:
-        """Create a session. If the sessions are scoped, it replaces the one of the reader's scope."""
-        if hasattr(self._sessions, "registry"):
-            self._sessions.registry.clear()
-        return self._sessions()
-
     def _is_async(self) -> bool:
-        return hasattr(self._create_own_session(), "sync_session")
+        new = copy_context().run(create_session, self._sessions)
+        return new.given is not new.sync
 
     def _check(self) -> None:
-        session = self._create_own_session()
-        if not isinstance(getattr(session, "sync_session", session), Session):
-            raise ValueError(f"consumer {self.group} needs an engine, or a function that returns a session")
-        if isinstance(session, Session) and session.get_bind().dialect.is_async:
+        self._context = copy_context()
+        try:
+            _, engine = copy_context().run(find_engine, self._sessions)
+        except Exception as error:
+            message = f"consumer {self.group} needs a new session that writes to one engine before a handler has run"
+            raise ValueError(f"{message}: {describe(error)}") from error
+        if engine.dialect.is_async and not self._is_async():
             raise ValueError(f"consumer {self.group} has an asynchronous driver: pass its AsyncEngine")
         super()._check()
 
     def _connect(self) -> AbstractContextManager[Database]:
-        return nullcontext(SessionDatabase(self._create_handlers_session))
+        may_lower = self._settings.read_committed
+        return nullcontext(SessionDatabase(self._sessions, self._context, may_lower_isolation=may_lower))
 
     def _borrow(self) -> AbstractContextManager[Database]:
-        return nullcontext(SessionDatabase(self._create_own_session))
+        return nullcontext(SessionDatabase(self._sessions))
 
     async def _serve(self, run: Run) -> None:
         if not self._is_async():

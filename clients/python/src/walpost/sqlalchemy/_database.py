@@ -1,21 +1,24 @@
-"""A consumer's session. With an asynchronous engine, these methods run in SQLAlchemy's greenlet."""
+"""A consumer's connection. With an asynchronous engine, these methods run in SQLAlchemy's greenlet."""
 
 import asyncio
 import inspect
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
-from functools import lru_cache
-from typing import TYPE_CHECKING, Any
+from contextlib import contextmanager, nullcontext
+from contextvars import Context, copy_context
+from functools import lru_cache, partial
+from typing import Any
 
-from sqlalchemy import Connection, Engine, event
-from sqlalchemy.orm import Session, SessionTransaction
-from sqlalchemy.util import await_only
+from sqlalchemy import Connection, Engine, Transaction, event
+from sqlalchemy.exc import InvalidRequestError
+from sqlalchemy.orm import Session
+from sqlalchemy.util import await_only, greenlet_spawn
 
-from walpost._database import FAILED, IDLE, IN_TRANSACTION, Database, Handler, Rows
+from walpost._database import IDLE, IN_TRANSACTION, READ_ONLY, Database, Handler, Rows
+from walpost._errors import sqlstate
 from walpost._event import Event
-
-if TYPE_CHECKING:  # the module needs greenlet
-    from sqlalchemy.ext.asyncio import AsyncSession
+from walpost.sqlalchemy._binds import connect_writer, find_writer
+from walpost.sqlalchemy._joined import JoinedSession
+from walpost.sqlalchemy._sessions import Factory, create_session
 
 # The connections on which a handler is running.
 _handling: dict[Connection, "SessionDatabase"] = {}
@@ -51,16 +54,23 @@ def _check_statement(cursor: object, sql: str, *others: Any) -> None:
 
 
 class SessionDatabase(Database):
-    """A new session for each transaction, so that no handler inherits another's objects, hooks or info."""
+    """A plain connection for each transaction, and a new session for each handler.
 
-    _handlers_session: "Session | AsyncSession"
-    _session: Session
-    _transaction: SessionTransaction
+    With a context, the engine is looked up there, because the consumer's threads do not inherit one.
+    """
+
+    _savepoint = "session.begin_nested()"
     _connection: Connection
+    _transaction: Transaction
 
-    def __init__(self, create_session: Callable[[], "Session | AsyncSession"]) -> None:
-        self._create_session = create_session
+    def __init__(self, factory: Factory, context: Context | None = None, *, may_lower_isolation: bool = True) -> None:
+        super().__init__(may_lower_isolation)
+        self._factory = factory
+        self._context = context
         self._options: dict[str, Any] | None = None
+        self._has_begin_hooks = False
+        self._running: JoinedSession | None = None
+        self._finished: list[JoinedSession] = []
 
     def format_upgrade_hint(self, schema: str | None) -> str:
         call = f"walpost.alembic.create_consumer_tables({f'{schema=}' if schema else ''})"
@@ -70,61 +80,102 @@ class SessionDatabase(Database):
     def transaction(self) -> Iterator[None]:
         if self._options is None:
             self._options = self._choose_options()
-        with self._open_session() as session, session.begin() as self._transaction:
-            self._connection = session.connection(execution_options=self._options)
-            yield
+        with self._connect(self._options) as self._connection:
+            with self._discarding_sessions(), self._connection.begin() as self._transaction:
+                yield
+            self._release_sessions(self._connection)
 
     def query(self, sql: str, parameters: Sequence[object] | None = None) -> Rows:
         return execute(self._connection, sql, parameters)
 
     def query_in_autocommit(self, sql: str, parameters: Sequence[object]) -> None:
-        with self._open_session() as session, session.begin():
-            execute(session.connection(execution_options={"isolation_level": "AUTOCOMMIT"}), sql, parameters)
+        with self._connect({"isolation_level": "AUTOCOMMIT"}) as connection, connection.begin():
+            execute(connection, sql, parameters)
 
     def probe(self) -> None:
         if self._connection.dialect.driver == "asyncpg":
             await_only(self._get_driver().execute("select"))
 
     def clear(self) -> None:
-        if self._session.dispatch.before_commit:
-            raise RuntimeError("the session's before_commit hook would miss the objects of earlier handlers")
-        self._session.expunge_all()
+        if self._has_begin_hooks:
+            raise RuntimeError("what an after_begin hook sets for one handler would reach the next")
 
-    def _open_session(self) -> Session:
-        session = self._handlers_session = self._create_session()
-        self._session = session if isinstance(session, Session) else session.sync_session
-        return self._session
+    def is_reusable(self) -> bool:
+        return True  # each transaction takes its connection from the pool, as a request does
+
+    def _find_engine(self) -> tuple[Session, Engine]:
+        return (copy_context() if self._context is None else self._context.copy()).run(find_engine, self._factory)
+
+    @contextmanager
+    def _connect(self, options: dict[str, Any]) -> Iterator[Connection]:
+        session, engine = self._find_engine()
+        self._has_begin_hooks |= bool(session.dispatch.after_begin or engine.dispatch.begin)
+        with engine.connect() as connection:
+            try:
+                yield connection.execution_options(**options) if options else connection
+            except Exception as error:
+                if sqlstate(error) == READ_ONLY and not connection.closed:
+                    connection.invalidate()
+                raise
 
     def _choose_options(self) -> dict[str, Any]:
         """Return the options of each transaction. They set the isolation level only if the default is another."""
-        with self._open_session() as session, session.begin():
-            connection = session.connection()
+        session, _ = self._find_engine()
+        chosen = getattr(session, "execution_options", {}).get("isolation_level")
+        with self._connect({"isolation_level": chosen} if chosen else {}) as connection:
             [(level,)] = execute(connection, "show transaction_isolation")
-            is_right = level == "read committed" and not is_autocommit(connection)
+            is_right = level == "read committed" and not chosen and not is_autocommit(connection)
+        self.check_isolation(level)
         return {} if is_right else {"isolation_level": "READ COMMITTED"}
 
+    @contextmanager
+    def _discarding_sessions(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException:
+            while self._finished:
+                self._finished.pop().discard()
+            raise
+
+    def _release_sessions(self, connection: Connection) -> None:
+        while self._finished:
+            self._finished.pop(0).release(connection)
+
     def _invoke(self, handler: Handler, event: Event) -> object:
-        session, connection = self._session, self._connection
+        connection = self._connection
         # A commit would record the event as applied before its handler has finished.
-        vars(session)["commit"] = session.flush
         vars(connection)["commit"] = self._refuse
         _handling[connection] = self
         try:
-            result = handler(event, self._handlers_session)
-            if self._handlers_session is not session and inspect.isawaitable(result):
-                result = await_only(_await_handler(result))
-            if not session.dispatch.before_commit:  # the commit flushes after that hook has seen the objects
-                session.flush()
+            if connection.dialect.is_async:
+                return await_only(_run_in_task(partial(self._run_handler, handler, event)))
+            return self._run_handler(handler, event)
         finally:
-            del vars(session)["commit"], vars(connection)["commit"], _handling[connection]
+            self._running = None
+            del vars(connection)["commit"], _handling[connection]
+
+    def _run_handler(self, handler: Handler, event: Event) -> object:
+        def handle(session: object) -> object:
+            result = handler(event, session)
+            return await_only(result) if self._connection.dialect.is_async and inspect.isawaitable(result) else result
+
+        joined = self._running = JoinedSession(create_session(self._factory), self._connection, self._require_open)
+        result = joined.run(handle)
+        self._finished.append(joined)
+        self._has_begin_hooks |= joined.has_begin_hooks
         return result
+
+    def _require_open(self) -> None:
+        """Fail unless the transaction is open. A failed one is, because a rollback to a savepoint can follow."""
+        if self._get_status() == IDLE:
+            self._refuse()
 
     def _get_status(self) -> int:
         connection = self._connection
-        if connection.closed or connection.invalidated or not connection.in_transaction():
+        if connection.closed or connection.invalidated or not self._transaction.is_active:
             return IDLE
-        if not self._transaction.is_active:
-            return FAILED
+        if self._running is not None and self._running.is_rolled_back:
+            return IDLE
         if connection.dialect.driver == "asyncpg":  # it does not tell a failed transaction from an open one
             return IN_TRANSACTION if self._get_driver().is_in_transaction() else IDLE
         return int(self._get_driver().info.transaction_status)
@@ -134,20 +185,56 @@ class SessionDatabase(Database):
 
 
 class TestDatabase(SessionDatabase):
-    """A test's session, whose isolation level and objects stay as they are."""
+    """A savepoint on the connection of a test's session, whose isolation level stays as it is."""
+
+    def __init__(self, session: Session, factory: Factory) -> None:
+        super().__init__(factory)
+        self._session = session
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
-        session = self._open_session()
-        with session.begin_nested() if session.in_transaction() else session.begin() as self._transaction:
-            self._connection = session.connection()
-            yield
+        with self._discarding_sessions(), self._borrow_connection() as self._connection:
+            with self._connection.begin_nested() as self._transaction:
+                yield
+        if self._finished:
+            with self._borrow_connection() as connection:
+                self._release_sessions(connection)
+                self._refresh_objects()
+
+    @contextmanager
+    def _borrow_connection(self) -> Iterator[Connection]:
+        """Flush the session, and yield its connection. If it had no transaction, commit without expiring objects."""
+        session = self._session
+        expires = session.expire_on_commit
+        session.expire_on_commit = False
+        try:
+            with nullcontext() if session.in_transaction() else session.begin():
+                session.flush()
+                yield connect_writer(session)
+        finally:
+            session.expire_on_commit = expires
+
+    def _refresh_objects(self) -> None:
+        """Load the objects again. An AsyncSession could not load an expired attribute when the test reads it."""
+        session = self._session
+        for instance in list(session):
+            try:
+                session.refresh(instance)
+            except InvalidRequestError:  # the handler has deleted its row
+                if instance in session:
+                    session.expunge(instance)
 
 
-async def _await_handler(result: Any) -> object:
-    """Await a handler. If it has only awaited a cancelled task, its event fails, and the consumer continues."""
+def find_engine(factory: Factory) -> tuple[Session, Engine]:
+    """Return a new session, and the engine through which it writes."""
+    session = create_session(factory).sync
+    return session, find_writer(session).engine
+
+
+async def _run_in_task(function: Callable[[], object]) -> object:
+    """Run a handler in a task of its own. If it has only awaited a cancelled task, only its event fails."""
     try:
-        return await result
+        return await asyncio.create_task(greenlet_spawn(function))
     except asyncio.CancelledError as error:
         if (task := asyncio.current_task()) and task.cancelling():
             raise

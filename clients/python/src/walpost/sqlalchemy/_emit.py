@@ -1,34 +1,40 @@
-"""Writes events in a session, and refuses one that follows its change's commit."""
+"""Writes events in a session, and warns of one that is lost after its change's commit."""
 
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Unpack
+from typing import TYPE_CHECKING, Any, NamedTuple, Unpack
 from uuid import UUID
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet
 
 from sqlalchemy import Connection, event
-from sqlalchemy.orm import Session, SessionTransaction, SessionTransactionOrigin, scoped_session
-from sqlalchemy.orm.attributes import instance_state
+from sqlalchemy.orm import Session, SessionTransaction, scoped_session
 
-from walpost._errors import NoTransactionError
+from walpost._errors import NoTransactionError, logger
 from walpost._outbox import COLUMNS_SQL, DEFAULT_TABLE, EmitOptions, known_tables, quote_table, remember_table
 from walpost._payloads import encode_json
+from walpost.sqlalchemy._binds import connect_writer
 from walpost.sqlalchemy._database import execute, is_autocommit
+from walpost.sqlalchemy._joined import handlers_sessions
 
 if TYPE_CHECKING:  # the module needs greenlet
     from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, async_scoped_session
 
 
-@dataclass
-class _Writes:
-    """The keys of the objects that a session has written, and the aggregate ids of its events."""
+class _Emitted(NamedTuple):
+    """An uncommitted event, and the savepoint in which it was written."""
 
-    changed: set[str] = field(default_factory=set)
-    announced: set[str] = field(default_factory=set)
-    committed_silently: set[str] = field(default_factory=set)  # by the last commit
+    id: UUID
+    type: str
+    savepoint: SessionTransaction | None
+
+    def is_within(self, savepoint: SessionTransaction | None) -> bool:
+        """Report whether that savepoint has the event. None stands for the whole transaction."""
+        transaction = self.savepoint
+        while transaction is not None and transaction is not savepoint:
+            transaction = transaction.parent
+        return transaction is savepoint
 
 
-# A session shares its entry with its connections, because a flush hook passes a connection to emit.
-_writes: WeakKeyDictionary[Session | Connection, _Writes] = WeakKeyDictionary()
+_have_committed: WeakSet[Session] = WeakSet()
+_uncommitted: WeakKeyDictionary[Session, list[_Emitted]] = WeakKeyDictionary()
 
 
 def emit(
@@ -46,14 +52,13 @@ def emit(
     owner = session() if isinstance(session, scoped_session) else session
     if not isinstance(owner, Session | Connection):
         raise TypeError(f"emit cannot use a {type(owner).__name__}: with an AsyncSession, call await aemit(...)")
-    if not owner.in_transaction():
+    if not owner.in_transaction() and owner not in handlers_sessions:
         raise NoTransactionError("emit needs a transaction: put the change and emit into one session.begin()")
-    connection = owner if isinstance(owner, Connection) else owner.connection()
+    connection = owner if isinstance(owner, Connection) else connect_writer(owner)
     if is_autocommit(connection):
         raise NoTransactionError("emit needs a transaction, but the connection's isolation level is AUTOCOMMIT")
     if isinstance(owner, Session) and not owner._flushing:  # the session has no public accessor
         owner.flush()  # locks the aggregate's row before the event is inserted
-        _refuse_late_event(owner, connection, str(aggregate_id))
 
     url = connection.engine.url
     database, name = (url.host, url.port, url.database), options.pop("table", DEFAULT_TABLE)
@@ -63,8 +68,8 @@ def emit(
     encode = getattr(connection.dialect, "_json_serializer", None) or encode_json  # nor has the engine
     insert = table.create_insert(encode, aggregate_type, aggregate_id, event_type, payload, options)
     execute(connection, insert.sql, insert.parameters)
-    if writes := _writes.get(connection):
-        writes.announced.add(str(aggregate_id))
+    if isinstance(owner, Session):
+        _note_event(owner, insert.event_id, event_type)
     return insert.event_id
 
 
@@ -82,45 +87,32 @@ async def aemit(
     return event_id
 
 
-def _refuse_late_event(session: Session, connection: Connection, aggregate_id: str) -> None:
-    """Refuse the event of a change that has committed, in a transaction that only a read has begun."""
-    writes = _writes.get(session)
-    transaction = session.get_transaction()
-    if (
-        writes is not None
-        and aggregate_id in writes.committed_silently
-        and transaction is not None
-        and transaction.origin is SessionTransactionOrigin.AUTOBEGIN
-        and execute(connection, "select pg_current_xact_id_if_assigned() is null")[0][0]  # Core does not flush
-    ):
-        raise NoTransactionError(
-            f"the session has already committed its change of {aggregate_id!r}, so the event could be lost: call "
-            "session.flush() and emit before session.commit(). If the event belongs to no change, call "
-            "emit(session.connection(), ...) or await aemit(await session.connection(), ...), and commit"
-        )
-
-
-@event.listens_for(Session, "after_begin")
-def _note_begin(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
-    _writes[connection] = _writes.setdefault(session, _Writes())
-
-
-@event.listens_for(Session, "after_flush")
-def _note_flush(session: Session, _: object) -> None:
-    if writes := _writes.get(session):
-        for instance in (*session.new, *session.dirty, *session.deleted):
-            state = instance_state(instance)
-            writes.changed.update(map(str, state.identity or state.mapper.primary_key_from_instance(instance)))
+def _note_event(session: Session, event_id: UUID, event_type: str) -> None:
+    """Remember an event that may follow its change's commit. A test's session on a connection ends uncommitted."""
+    if session in _have_committed and not isinstance(session.bind, Connection):
+        _uncommitted.setdefault(session, []).append(_Emitted(event_id, event_type, session.get_nested_transaction()))
 
 
 @event.listens_for(Session, "after_commit")
 def _note_commit(session: Session) -> None:
-    if (writes := _writes.get(session)) and not session.in_nested_transaction():
-        writes.committed_silently = writes.changed - writes.announced
+    if not session.in_nested_transaction():
+        _have_committed.add(session)
+        _uncommitted.pop(session, None)
+
+
+@event.listens_for(Session, "after_rollback")
+def _note_rollback(session: Session) -> None:
+    if events := _uncommitted.get(session):
+        savepoint = session.get_nested_transaction()
+        events[:] = [each for each in events if not each.is_within(savepoint)]
 
 
 @event.listens_for(Session, "after_transaction_end")
-def _note_end(session: Session, transaction: SessionTransaction) -> None:
-    if transaction.parent is None and (writes := _writes.get(session)):
-        writes.changed.clear()
-        writes.announced.clear()
+def _warn_of_lost_events(session: Session, transaction: SessionTransaction) -> None:
+    if transaction.parent is None and (events := _uncommitted.pop(session, None)):
+        logger.warning(
+            "A session was closed without committing the event %s (%s), but has committed before. If that commit "
+            "had the event's change, the event is lost: call session.flush() and emit before session.commit()",
+            events[0].id,
+            events[0].type,
+        )

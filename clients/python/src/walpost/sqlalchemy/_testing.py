@@ -1,6 +1,6 @@
 """The testers for a Session and an AsyncSession."""
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, cast
 
 from sqlalchemy.orm import Session, scoped_session
 
@@ -9,6 +9,7 @@ from walpost._database import Database
 from walpost._event import Event
 from walpost._outbox import DEFAULT_TABLE
 from walpost._testing import BaseTester
+from walpost.sqlalchemy._consumer import Consumer
 from walpost.sqlalchemy._database import TestDatabase
 
 if TYPE_CHECKING:  # the module needs greenlet
@@ -18,7 +19,7 @@ if TYPE_CHECKING:  # the module needs greenlet
 class _Tester(BaseTester):
     def __init__(self, session: "Session | AsyncSession", table: str) -> None:
         super().__init__(table)
-        self._database = TestDatabase(lambda: session)
+        self._session = session if isinstance(session, Session) else session.sync_session
         self._is_async = not isinstance(session, Session)
 
     def deliver(self, consumer: BaseConsumer[...], event: Event) -> str:
@@ -26,7 +27,8 @@ class _Tester(BaseTester):
         return super().deliver(consumer, event)
 
     def _get_database(self, consumer: BaseConsumer[...] | None) -> Database:
-        return self._database
+        factory = Session if consumer is None else cast("Consumer[Any]", consumer)._sessions
+        return TestDatabase(self._session, factory)
 
 
 class OutboxTester(_Tester):

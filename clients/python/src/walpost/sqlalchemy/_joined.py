@@ -1,0 +1,274 @@
+"""A handler's session, which joins the consumer's transaction and otherwise behaves like a request's."""
+
+import inspect
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from contextvars import Context, ContextVar, copy_context
+from functools import partial
+from typing import Any
+from weakref import WeakSet
+
+from sqlalchemy import Connection, Engine, Update
+from sqlalchemy import inspect as inspect_mapper
+from sqlalchemy.exc import UnboundExecutionError
+from sqlalchemy.orm import Session, SessionTransaction
+from sqlalchemy.sql.util import find_tables
+from sqlalchemy.util import immutabledict
+
+from walpost._errors import logger
+from walpost.sqlalchemy._binds import find_writer
+from walpost.sqlalchemy._sessions import NewSession
+
+# The sessions whose handler is running. They are in a transaction even before they have begun.
+handlers_sessions: WeakSet[Session] = WeakSet()
+
+
+class _Intercepted:
+    """Stands in for a session's listeners of one event. A function gets the event's calls instead."""
+
+    def __init__(self, session: Session, name: str, receive: Callable[..., None]) -> None:
+        self.listeners = getattr(session.dispatch, name).for_modify(session.dispatch)
+        self._receive = receive
+        setattr(session.dispatch, name, self)
+
+    def for_modify(self, _: object) -> Any:
+        return self.listeners
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.listeners, name)
+
+    def __call__(self, *arguments: object) -> None:
+        self._receive(self.listeners, *arguments)
+
+
+class JoinedSession:
+    """Runs a session's statements on the consumer's connection, and holds back its hooks until the real commit.
+
+    require_open fails unless the consumer's transaction can continue.
+    """
+
+    def __init__(self, new: NewSession, connection: Connection, require_open: Callable[[], None]) -> None:
+        session = self._session = new.sync
+        self._new = new
+        self._connection = connection
+        self._require_open = require_open
+        self._ask = session.get_bind
+        self._routes = getattr(self._ask, "__func__", None) is not Session.get_bind
+        try:
+            self._home = find_writer(session).engine
+        except UnboundExecutionError:  # a test need not configure the consumer's sessionmaker
+            session.bind = self._home = connection.engine
+        self._writer = self._home
+        self._first_context = copy_context()
+        self._is_running = False
+        self._has_begun = False  # whether the session's current transaction has the connection
+        self._is_committing = False
+        self._has_committed = False
+        self.is_rolled_back = False
+        self.has_begin_hooks = False
+        self._held: list[tuple[Context, Callable[[], object]]] = []
+        self._held_info: dict[object, object] = {}
+
+        # SQLAlchemy 2.1 applies a session's options to its connection, whose level the consumer has checked and set.
+        options = getattr(session, "execution_options", {})
+        self._options = immutabledict({name: value for name, value in options.items() if name != "isolation_level"})
+        self._replaced = {name: vars(session).get(name) for name in ("join_transaction_mode", "expire_on_commit")}
+        if options:
+            self._replaced["execution_options"] = options
+            vars(session)["execution_options"] = self._options
+        session.join_transaction_mode = "rollback_only"
+        vars(session).update(get_bind=self._get_bind, close=lambda: None)
+        receivers = {"after_begin": self._begin, "after_commit": self._commit, "after_transaction_end": self._end}
+        self._events = {name: _Intercepted(session, name, receive) for name, receive in receivers.items()}  # type: ignore[arg-type]
+
+    def run(self, handle: Callable[[Any], object]) -> object:
+        """Call the function with the session, and commit what it has left."""
+        session = self._session
+        handlers_sessions.add(session)
+        try:
+            with self._running():
+                result = handle(self._new.given)
+                self._require_open()
+                if not session.in_transaction() and not self._has_committed:
+                    session.begin()  # the handler may only have added a hook
+                if session.in_transaction():
+                    session.expire_on_commit = False  # the hooks read the objects
+                    session.commit()
+            return result
+        except BaseException:
+            self.discard()
+            raise
+        finally:
+            handlers_sessions.discard(session)
+
+    def release(self, connection: Connection) -> None:
+        """Call the hooks after the real commit, and close the session. Expired objects load on that connection."""
+        self._connection = connection
+        self._require_open = lambda: None
+        while self._held:
+            context, call = self._held.pop(0)
+            try:
+                context.run(self._call_hook, call)
+            except Exception:
+                logger.exception("A session's hook failed after the commit. Its event is applied, and is not retried")
+        self._is_committing = True  # the end of a transaction that only hooks have begun is no news to them
+        self._close()
+
+    def discard(self) -> None:
+        """Roll the session back and close it, because its event is not applied."""
+        session = self._session
+        self._is_committing = False
+        try:
+            if self._has_committed and not self.is_rolled_back and not session.in_transaction():
+                session.begin()  # the hooks learn that the commit has not happened
+            session.rollback()
+        except Exception:
+            logger.exception("A handler's session could not roll back")
+        self._close()
+
+    def _close(self) -> None:
+        """Close the session and make it an ordinary one, since the application may have kept it."""
+        session = self._session
+        del vars(session)["get_bind"], vars(session)["close"]
+        vars(session).update(self._replaced)
+        try:
+            session.close()
+        except Exception:
+            logger.exception("A handler's session could not close")
+        for name, intercepted in self._events.items():
+            setattr(session.dispatch, name, intercepted.listeners)
+
+    def _call_hook(self, call: Callable[[], object]) -> None:
+        with self._running():
+            call()
+
+    @contextmanager
+    def _running(self) -> Iterator[None]:
+        """Lend the connection to the session. A connection has no public way to remove an option."""
+        usual_options = self._connection._execution_options
+        self._is_running = True
+        if self._has_begun:  # an earlier hook has read an object
+            self._connection._execution_options = self._get_options(self._writer)
+        try:
+            with self._new.enter_scope():
+                yield
+        finally:
+            self._is_running = False
+            self._connection._execution_options = usual_options
+
+    def _get_bind(self, mapper: Any = None, clause: Any = None, **others: Any) -> Engine | Connection:
+        """Return the consumer's connection for all that the session would write through its pool, reads included."""
+        bind = None
+        if self._routes and not getattr(clause, "is_dml", False):
+            bind = find_writer(self._session, self._ask, _to_write(mapper, clause), mapper=mapper, **others)
+        if bind is None or not self._is_own(bind):
+            bind = self._ask(mapper=mapper, clause=clause, **others)
+        if not self._is_own(bind):
+            return bind
+        if not self._is_running:
+            raise RuntimeError("the session's handler has returned: a background task needs a session of its own")
+        self._require_open()
+        if bind is not self._connection:
+            self._choose_writer(bind.engine)
+        return self._connection
+
+    def _is_own(self, bind: Engine | Connection) -> bool:
+        return bind.engine.pool in (self._home.pool, self._connection.engine.pool)
+
+    def _choose_writer(self, writer: Engine) -> None:
+        """Give the connection that engine's options. In a request, each engine has a connection of its own."""
+        options = writer.get_execution_options()
+        if self._has_begun and options == self._writer.get_execution_options():
+            return
+        # An engine from execution_options() has listeners of its own if it sets an isolation level.
+        has_listeners = hasattr(writer, "_proxied") and vars(writer).get("_has_events")
+        if has_listeners and options != self._home.get_execution_options():
+            raise RuntimeError(
+                "the session has chosen an engine with an isolation level or listeners of its own, "
+                "which cannot apply to the consumer's connection"
+            )
+        if self._has_begun and (
+            self.has_begin_hooks or self._connection.get_execution_options() != self._get_options(self._writer)
+        ):
+            raise RuntimeError(
+                "the session has chosen an engine with other execution options, but its after_begin hooks and "
+                "its connection's options apply once for a transaction: call session.commit() in between"
+            )
+        self._writer = writer
+        self._connection._execution_options = self._get_options(writer)
+
+    def _get_options(self, writer: Engine) -> Any:
+        return immutabledict({**writer.get_execution_options(), **self._options})
+
+    def _begin(self, listeners: Any, session: Session, transaction: SessionTransaction, connection: Connection) -> None:
+        if connection is not self._connection and self._is_own(connection):
+            raise RuntimeError("the session has opened a second connection, outside its transaction: omit the bind")
+        if connection is self._connection and transaction.parent is None:
+            self._has_begun = True
+            self.has_begin_hooks |= bool(listeners or self._writer.dispatch.begin)
+            _refuse_early_hooks(self._writer, self._first_context)
+            self._writer.dispatch.begin(connection)  # its first call came before the handler chose a tenant
+        listeners(session, transaction, connection)
+
+    def _commit(self, listeners: Any, session: Session) -> None:
+        if session.in_nested_transaction():
+            listeners(session)
+        else:
+            self._is_committing = True
+            self._has_committed = True
+            self._hold(listeners, session)
+
+    def _end(self, listeners: Any, session: Session, transaction: SessionTransaction) -> None:
+        if transaction.parent is not None:
+            listeners(session, transaction)
+            return
+        self._has_begun = False
+        if self._is_committing:
+            self._is_committing = False
+            self._hold(listeners, session, transaction)
+        else:
+            self.is_rolled_back = True
+            listeners(session, transaction)
+
+    def _hold(self, listeners: Any, *arguments: object) -> None:
+        """Keep the listeners' calls, with the context variables and the entries of info that they would see."""
+        context = copy_context()
+        if self._held and _has_same_values(self._held[-1][0], context):
+            context = self._held[-1][0]
+        info = self._session.info
+        seen = self._held_info
+        if changed := {key: value for key, value in info.items() if key not in seen or seen[key] is not value}:
+            self._held.append((context, partial(info.update, changed)))
+        self._held_info = dict(info)
+        self._held += [(context, partial(listener, *arguments)) for listener in listeners]
+
+
+def _has_same_values(first: Mapping[Any, object], second: Mapping[Any, object]) -> bool:
+    return len(first) == len(second) and all(key in second and second[key] is first[key] for key in first)
+
+
+def _to_write(mapper: Any, clause: Any) -> Update | None:
+    """Return an update of the table that the mapper or the statement reads, with the statement's options."""
+    source = clause if mapper is None else inspect_mapper(mapper).local_table
+    tables = [] if source is None else find_tables(source)
+    if not tables:
+        return None
+    return tables[0].update().execution_options(**getattr(clause, "_execution_options", {}))
+
+
+def _refuse_early_hooks(engine: Engine, first_context: Context) -> None:
+    """Fail if a hook that ran when the consumer took its connection names a variable that the handler has set."""
+    context = copy_context()
+    if _has_same_values(first_context, context):
+        return
+    for hook in (*engine.pool.dispatch.checkout, *engine.dispatch.engine_connect):
+        names = {}
+        with suppress(TypeError, ValueError):  # the hook is no plain function
+            found = inspect.getclosurevars(inspect.unwrap(hook))
+            names = {**found.globals, **found.nonlocals}
+        for value in names.values():
+            if isinstance(value, ContextVar) and context.get(value) is not first_context.get(value):
+                raise RuntimeError(
+                    f"the engine's hook {hook.__name__} has run before the handler set {value.name}: "
+                    "read that variable in the session's after_begin hook"
+                )
