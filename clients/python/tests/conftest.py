@@ -15,6 +15,8 @@ from psycopg.conninfo import conninfo_to_dict
 import walpost
 from walpost._outbox import known_tables
 
+pytest.register_assert_rewrite("idioms")
+
 
 def pytest_configure() -> None:
     options = conninfo_to_dict(URL)
