@@ -55,7 +55,7 @@ func (f *facts) repairStep(e *event, later []*event) *problem.Remedy {
 	case consumer == failing || consumer == behind:
 		return problem.Do("fix the error that consumer %s logs for offset %d in partition %d of %s; a running consumer retries that event by itself",
 			f.Consumer.Name, e.blocker.offset, e.Partition, e.Topic).
-			Or("to park the event before RetryFor has passed, let the handler return outbox.Permanent")
+			Or("to park the event, let the handler return that error without outbox.Outage")
 	case kafka == pending:
 		return cmp.Or(f.backfill, f.publish)
 	case kafka == missing:
@@ -129,6 +129,9 @@ func (f *facts) parkedStep(e *event) *problem.Remedy {
 	switch {
 	case e.receipt.NeverRetried:
 		return problem.Do("to apply the event although its id was used before: %s", f.call("continue_at", e))
+	case e.receipt.Parked == "unhandled":
+		return problem.Do("start an instance of consumer %s that has a handler for the event's type", f.Consumer.Name).
+			Warn("without one, its other instances ignore the event after five minutes")
 	case e.receipt.Parked == "too_old":
 		return problem.Do("check that the event was never applied, then: %s", retry)
 	}

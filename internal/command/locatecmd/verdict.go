@@ -135,10 +135,14 @@ func (f *facts) consumerStatus(e *event) Status {
 		return Status{waiting, fmt.Sprintf("waits for version %d", r.Position+1)}
 	case r.Parked == "gap" || r.Parked == "held":
 		return Status{waiting, "waits for its turn"}
+	case r.Parked == "unhandled":
+		return Status{parked, "unhandled: waits for an instance with its handler"}
 	case r.Parked != "":
 		return Status{parked, strings.TrimSuffix(r.Parked+": "+r.Error, ": ")}
 	case strings.HasPrefix(r.Resolution, "discarded"):
 		return Status{skipped, "skipped" + strings.TrimPrefix(r.Resolution, "discarded")}
+	case r.Resolution == "ignored":
+		return Status{skipped, "ignored: no instance had a handler for its type"}
 	case r.Processed:
 		return Status{applied, "applied"}
 	case r.Resolution == "stale":

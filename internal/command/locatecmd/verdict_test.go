@@ -79,6 +79,8 @@ func TestVerdict(t *testing.T) {
 			"quoted names", []event{failed}, func(f *facts) { f.Consumer = Consumer{Name: "o'b", Schema: `A"b`} },
 			"published/parked", `search_path = "A""b"; select retry_events('o''b', `,
 		},
+		{"waits for a handler", []event{received(receipt{Parked: "unhandled"})}, nil, "published/parked", "start an instance"},
+		{"ignored", []event{received(receipt{Resolution: "ignored", Processed: true})}, nil, "published/skipped", ""},
 		{"reused id", []event{received(receipt{Parked: "failed", Processed: true, NeverRetried: true})}, nil, "published/parked", "continue_at"},
 		{"version not found", []event{gap}, func(f *facts) { f.events[0].Version = 5 }, "published/waiting", "--from"},
 		{"one waiting event", []event{gap}, func(f *facts) { f.Event = "01" }, "published/waiting", "--aggregate"},
