@@ -19,6 +19,9 @@ func (c *Consumer) processBatch(ctx context.Context, ms []Message, h anyHandler)
 	if err := h.check(c); err != nil {
 		return nil, err
 	}
+	if err := c.renewHandlers(ctx); err != nil {
+		return nil, err
+	}
 	plain := !slices.ContainsFunc(ms, func(m Message) bool { return m.check() != nil || c.mayBeFirstLateVersion(&m) })
 	if plain && len(ms) > 1 && !c.opt.Concurrent {
 		claims, err := c.applyBatchGuarded(ctx, ms, h)
@@ -76,20 +79,27 @@ func (c *Consumer) applyBatch(ctx context.Context, ms []Message, h anyHandler) [
 		return nil
 	}
 	defer tx.rollback(ctx)
-	applies := slices.ContainsFunc(claims, func(cl claim) bool { return cl.verdict == isNext })
+	applies := slices.ContainsFunc(claims, func(cl claim) bool { return cl.takesTurn() })
 	for i, cl := range claims {
-		parks := cl.verdict != isNext && !cl.isRepeat()
+		parks := !cl.takesTurn() && !cl.isRepeat()
 		commitsStaleID := applies && cl.verdict == isStale && c.storesID(&ms[i])
 		if parks || cl.wasParked() || commitsStaleID || c.isNewStale(&ms[i], &cl) {
 			return nil
 		}
 	}
+	if !applies {
+		return claims
+	}
+	lent, err := tx.lend(ctx)
+	if err != nil {
+		return nil
+	}
 	for i, cl := range claims {
-		if cl.verdict == isNext && c.runHandler(ctx, tx, &ms[i], h) != nil {
+		if cl.verdict == isNext && c.runHandler(ctx, lent, &ms[i], h) != nil {
 			return nil
 		}
 	}
-	if applies && tx.commit(ctx) != nil {
+	if lent.commit(ctx) != nil {
 		return nil
 	}
 	return claims

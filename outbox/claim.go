@@ -10,7 +10,7 @@ func (c *Consumer) beginAndClaim(ctx context.Context, ms []Message) (transaction
 	claims := make([]claim, len(ms))
 	queries := make([]rowQuery, 0, 2*len(ms))
 	for i := range ms {
-		queries = append(queries, c.claimQuery(&ms[i], &claims[i]), c.stateQuery(&ms[i], &claims[i]))
+		queries = c.appendClaim(queries, &ms[i], &claims[i])
 	}
 	pin := c.pin.Load()
 	server := pin.addIdentity(queries)
@@ -49,7 +49,7 @@ func (c *Consumer) beginWithQueries(ctx context.Context, queries []rowQuery) (tr
 // claimIn claims a message in an open transaction.
 func (c *Consumer) claimIn(ctx context.Context, tx transaction, m *Message, releasing bool) (claim, error) {
 	var cl claim
-	queries := []rowQuery{c.claimQuery(m, &cl), c.stateQuery(m, &cl)}
+	queries := c.appendClaim(nil, m, &cl)
 	pin := c.pin.Load()
 	server := pin.addIdentity(queries)
 	if err := tx.queryBatch(ctx, queries); err != nil {
@@ -57,6 +57,11 @@ func (c *Consumer) claimIn(ctx context.Context, tx transaction, m *Message, rele
 	}
 	if err := pin.verify(*server); err != nil {
 		return claim{}, err
+	}
+	if releasing && c.opt.Handlers == nil && Reason(cl.parkedFor) == Unhandled { // a plain handler may not know the type
+		if err := tx.queryBatch(ctx, []rowQuery{c.typeStateQuery(m, &cl)}); err != nil {
+			return claim{}, err
+		}
 	}
 	cl.verdict = c.decide(m, &cl, releasing)
 	return cl, nil
@@ -100,6 +105,15 @@ func (c *Consumer) peekRepeats(ctx context.Context, ms []Message) []claim {
 		}
 	}
 	return claims
+}
+
+// appendClaim appends the queries that claim a message and fill cl.
+func (c *Consumer) appendClaim(queries []rowQuery, m *Message, cl *claim) []rowQuery {
+	queries = append(queries, c.claimQuery(m, cl))
+	if c.lacksHandler(m) {
+		queries = append(queries, c.typeStateQuery(m, cl))
+	}
+	return append(queries, c.stateQuery(m, cl))
 }
 
 func (c *Consumer) claimQuery(m *Message, cl *claim) rowQuery {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -26,7 +27,7 @@ func (b *bench) restart(o ConsumerOptions) *Consumer {
 	return c
 }
 
-func failEvent(context.Context, pgx.Tx, Message) error { return io.EOF }
+func failEvent(context.Context, pgx.Tx, Message) error { return Outage(io.EOF) }
 
 func TestWorkerGuardBlamesOnlyTheCrash(t *testing.T) {
 	t.Parallel()
@@ -34,23 +35,23 @@ func TestWorkerGuardBlamesOnlyTheCrash(t *testing.T) {
 	failing := message("a", 1)
 	crashing := message("b", 1)
 	crashing.Offset = 1_000_000
-	crashes := 0
+	runs := 0
 	for range 6 {
 		c := b.restart(ConsumerOptions{})
 		if _, err := c.Process(b.ctx, failing, failEvent); !errors.Is(err, io.EOF) {
 			t.Errorf("the failing event: %v", err)
 		}
-		func() {
-			defer func() { _ = recover() }()
+		crashes(func() {
 			_, _ = c.Process(b.ctx, crashing, func(context.Context, pgx.Tx, Message) error {
-				crashes++
-				panic("out of memory")
+				runs++
+				runtime.Goexit()
+				return nil
 			})
-		}()
+		})
 	}
 	b.expect("b crash", `select string_agg(aggregate_id || ' ' || reason, ', ') from parked_events`)
-	if crashes != 1+maxCrashes {
-		t.Errorf("%d crashes", crashes)
+	if runs != 1+maxCrashes {
+		t.Errorf("%d crashes", runs)
 	}
 }
 
@@ -65,7 +66,7 @@ func TestWorkerGuardSuspectsOnlyAfterACrash(t *testing.T) {
 		for range failuresToAcquit + 1 {
 			_, _ = c.Process(b.ctx, m, func(context.Context, pgx.Tx, Message) error {
 				alone = append(alone, c.gate.suspects > 0)
-				return io.EOF
+				return Outage(io.EOF)
 			})
 		}
 		if !slices.Equal(alone, []bool{life.alone, life.alone, false}) {
@@ -77,11 +78,12 @@ func TestWorkerGuardSuspectsOnlyAfterACrash(t *testing.T) {
 	}
 }
 
-// TestConcurrentLimitsSpanCalls checks the limits that one call of Process otherwise counts, and RetryFor across a restart.
+// TestConcurrentLimitsSpanCalls checks the limits that one call of Process otherwise counts.
 func TestConcurrentLimitsSpanCalls(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	later := func() time.Time { return time.Now().Add(5 * time.Hour) }
+	now := time.Now()
 	expectParked := func(c *Consumer, m Message, h Handler, wantCalls int) {
 		t.Helper()
 		if r, calls := b.deliver(c, m, h); r.Outcome != Parked || calls != wantCalls {
@@ -89,22 +91,17 @@ func TestConcurrentLimitsSpanCalls(t *testing.T) {
 		}
 	}
 	c := b.restart(ConsumerOptions{Versions: DeferGaps, FirstVersion: FirstOne})
+	c.now = func() time.Time { return now }
 	expectParked(c, message("invalid", 1), func(ctx context.Context, tx pgx.Tx, _ Message) error {
 		_, err := tx.Exec(ctx, "select 1/0")
 		return err
-	}, quickAttempts)
-	waiting := []Message{message("gap", 2), message("a", 1), message("b", 1)}
-	for _, m := range waiting {
-		if r, err := c.Process(b.ctx, m, failEvent); err == nil {
-			t.Errorf("%s: %s at once", &m, r.Outcome)
-		}
+	}, maxAttempts)
+	gap := message("gap", 2)
+	if r, err := c.Process(b.ctx, gap, failEvent); err == nil {
+		t.Errorf("%s at once", r.Outcome)
 	}
 	c.now = later
-	expectParked(c, waiting[0], failEvent, 1)
-	c = b.restart(ConsumerOptions{})
-	c.now = later
-	expectParked(c, waiting[1], failEvent, 2)
-	expectParked(c, waiting[2], failEvent, 2)
+	expectParked(c, gap, failEvent, 1)
 }
 
 func TestGate(t *testing.T) {

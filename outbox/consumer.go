@@ -29,6 +29,7 @@ type Consumer struct {
 	hasPositions    atomic.Bool // checkLateStart found a row in consumer_positions
 	missingFirst    sync.Once   // warns that an aggregate's first versions have not arrived
 	failures        failures
+	types           storedTypes
 	gate            gate
 
 	pin          atomic.Pointer[serverPin] // nil unless PinServer is in effect
@@ -38,6 +39,7 @@ type Consumer struct {
 	serialGuards map[topicPartition]*serialGuard
 	workerGuards map[topicPartition]*workerGuard
 	lateStarts   map[topicPartition]*bool
+	ignoredTypes map[string]bool // those that were logged
 }
 
 type topicPartition struct {
@@ -78,13 +80,22 @@ func newConsumer(db database, p *pipeline, o ConsumerOptions) (*Consumer, error)
 		serialGuards: map[topicPartition]*serialGuard{},
 		workerGuards: map[topicPartition]*workerGuard{},
 		lateStarts:   map[topicPartition]*bool{},
+		ignoredTypes: map[string]bool{},
 
 		firstVersionUnset: firstVersionUnset,
 	}
 	if o.Concurrent {
 		c.gate.maxHold = maxConcurrentHold
 	}
-	return c, nil
+	c.types.encoded = "{}"
+	if o.Handlers == nil {
+		return c, nil
+	}
+	if err := o.Handlers.check(db); err != nil {
+		return nil, o.invalid(err.Error(), "call outbox.On first, with a Handlers[pgx.Tx] for pgx, or a Handlers[*sql.Tx] for database/sql")
+	}
+	c.types.encoded, err = o.Handlers.encode()
+	return c, err
 }
 
 // checksVersion reports whether the message must be its aggregate's next version.
@@ -108,6 +119,25 @@ func (c *Consumer) inTx(ctx context.Context, action string, f func(transaction) 
 // exec runs a statement template in its own transaction.
 func (c *Consumer) exec(ctx context.Context, action, template string, args ...any) error {
 	return c.inTx(ctx, action, func(tx transaction) error { return tx.exec(ctx, c.sql.fill(template), args...) })
+}
+
+// execUntilNoConflict is exec for rows that other instances write too. It repeats the transaction after a conflict.
+func (c *Consumer) execUntilNoConflict(ctx context.Context, action, template string, args ...any) error {
+	wait := c.conflictBackoff()
+	for conflicts := 0; ; conflicts++ {
+		err := c.exec(ctx, action, template, args...)
+		if !isConflict(err) || conflicts == maxConflicts {
+			return err
+		}
+		if err := c.sleep(ctx, wait.next()); err != nil {
+			return err
+		}
+	}
+}
+
+// conflictBackoff returns the waits between the repeats of a transaction that conflicts with others.
+func (c *Consumer) conflictBackoff() backoff {
+	return backoff{least: min(c.opt.BackoffMin, 5*time.Millisecond), most: min(c.opt.BackoffMax, time.Second)}
 }
 
 // queryRow runs a query template in its own transaction, and scans its row into dest.

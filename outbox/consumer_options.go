@@ -50,6 +50,9 @@ const (
 type ConsumerOptions struct {
 	// Name is usually that of the consumer group. It is part of every key, so consumers can share a database.
 	Name string
+	// Handlers decide which events are applied, and which are ignored. Pass their method Handle, or a wrapper of it,
+	// as the handler of Process and Retry. They need version 16 of the tables. By default the handler gets every event.
+	Handlers AnyHandlers
 	// Schema contains the consumer's tables. By default the search path decides.
 	Schema       string
 	Dedup        DedupPolicy
@@ -57,11 +60,6 @@ type ConsumerOptions struct {
 	FirstVersion FirstPolicy
 	// GapWait is how long DeferGaps waits. The default is 30 s.
 	GapWait time.Duration
-	// RetryFor is how long a failing event is retried before it is parked. The default is 4 h, which
-	// outlasts most outages of a handler's dependencies. With CrashGuard, a restart does not reset the time.
-	RetryFor time.Duration
-	// MaxAttempts parks an event after this many errors of its handler in one process. 0 leaves it to RetryFor.
-	MaxAttempts int
 	// SharedName lets several consumer groups use the name, as while a group is renamed. An event
 	// then has one effect for all of them together, and no Bookmark is stored.
 	SharedName bool
@@ -85,9 +83,6 @@ type ConsumerOptions struct {
 	// A handler that ignores its context loses its transaction 5 s later, but blocks its caller until it returns.
 	// If pgx's driver for database/sql is wrapped, as for tracing, a running statement finishes first. 0 is no limit.
 	HandlerTimeout time.Duration
-	// ParkPanics treats a handler's panic as a Permanent error, and logs the stack. The event is parked as Failed,
-	// so a fixed release applies it. By default a panic crashes the process.
-	ParkPanics bool
 	// SQLIsolation is the isolation level for NewSQLConsumer. With pgx, use BeginWith.
 	SQLIsolation sql.IsolationLevel
 
@@ -114,7 +109,7 @@ func (o *ConsumerOptions) validate() error {
 		return o.invalid("unknown policy value", "use the constants of this package")
 	case o.Dedup == ByVersion && o.Versions == IgnoreVersions:
 		return o.invalid("cannot deduplicate by version while ignoring versions", "use ByID or ByBoth with IgnoreVersions")
-	case o.MaxAttempts < 0 || min(o.GapWait, o.RetryFor, o.BackoffMin, o.BackoffMax, o.Floor, o.HandlerTimeout) < 0:
+	case min(o.GapWait, o.BackoffMin, o.BackoffMax, o.Floor, o.HandlerTimeout) < 0:
 		return o.invalid("a numeric option is negative", "leave it 0 for the default")
 	}
 	return nil
@@ -129,7 +124,6 @@ func (o *ConsumerOptions) setDefaults() {
 	}
 	o.FirstVersion = cmp.Or(o.FirstVersion, FirstOne)
 	o.GapWait = cmp.Or(o.GapWait, 30*time.Second)
-	o.RetryFor = cmp.Or(o.RetryFor, 4*time.Hour)
 	o.BackoffMin = cmp.Or(o.BackoffMin, 100*time.Millisecond)
 	o.BackoffMax = max(o.BackoffMin, cmp.Or(o.BackoffMax, 10*time.Second))
 	o.Log = cmp.Or(o.Log, slog.Default())

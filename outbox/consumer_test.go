@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -46,18 +47,18 @@ func TestPolicies(t *testing.T) {
 			{message("a", 1), fails(fmt.Errorf("wrapped: %w", Permanent(failing))), "parked failed 1"},
 			{message("a", 2), ok, "parked gap 0"}, {message("b", 1), ok, "applied  1"},
 		}, "1"},
-		"attempts": {ConsumerOptions{MaxAttempts: 3}, []step{{message("a", 1), fails(failing), "parked failed 3"}}, ""},
-		"first seen fails": {ConsumerOptions{FirstVersion: FirstAny, MaxAttempts: 1}, []step{
-			{message("a", 9), fails(failing), "parked failed 1"}, {message("a", 10), ok, "parked gap 0"}, {message("a", 8), ok, "stale  0"},
+		"attempts": {ConsumerOptions{}, []step{{message("a", 1), fails(failing), "parked failed 3"}}, ""},
+		"first seen fails": {ConsumerOptions{FirstVersion: FirstAny}, []step{
+			{message("a", 9), fails(Permanent(failing)), "parked failed 1"}, {message("a", 10), ok, "parked gap 0"}, {message("a", 8), ok, "stale  0"},
 		}, ""},
-		"held": {ConsumerOptions{MaxAttempts: 1}, []step{
-			{message("a", 0), fails(failing), "parked failed 1"}, {message("a", 0), ok, "held held 0"}, {message("b", 0), ok, "applied  1"},
+		"held": {ConsumerOptions{}, []step{
+			{message("a", 0), fails(Permanent(failing)), "parked failed 1"}, {message("a", 0), ok, "held held 0"}, {message("b", 0), ok, "applied  1"},
 		}, "0"},
-		"swallowed": {ConsumerOptions{MaxAttempts: 2}, []step{
+		"swallowed": {ConsumerOptions{}, []step{
 			{message("a", 1), func(ctx context.Context, tx pgx.Tx, _ Message) error {
 				_, _ = tx.Exec(ctx, "select 1/0")
 				return nil
-			}, "parked failed 2"},
+			}, "parked failed 3"},
 		}, ""},
 		"floor": {ConsumerOptions{Floor: day}, []step{
 			{old("a", 0, 2*day), ok, "too_old too_old 0"}, {message("a", 0), ok, "applied  1"},
@@ -83,7 +84,7 @@ func TestPolicies(t *testing.T) {
 			consumer := b.consumer(c.options)
 			clock := time.Now()
 			consumer.now = func() time.Time { return clock }
-			consumer.sleep = func(_ context.Context, d time.Duration) error { clock = clock.Add(d + time.Second); return nil }
+			consumer.sleep = func(_ context.Context, d time.Duration) error { clock = clock.Add(d + time.Second/2); return nil }
 			for i, s := range c.steps {
 				r, err := consumer.Process(b.ctx, s.m, s.h)
 				if got := fmt.Sprint(r.Outcome, " ", r.Reason, " ", r.Attempts); err != nil || got != s.want {
@@ -215,7 +216,7 @@ func TestProcessBatch(t *testing.T) {
 		}
 		return nil
 	}
-	c := b.consumer(ConsumerOptions{FirstVersion: FirstAny, MaxAttempts: 1})
+	c := b.consumer(ConsumerOptions{FirstVersion: FirstAny})
 	bad := message("c", 1)
 	h := func(ctx context.Context, tx pgx.Tx, m Message) error {
 		if m.ID == bad.ID {
@@ -268,27 +269,26 @@ func TestCrashGuard(t *testing.T) {
 			killer := log[7] // version 4 of a1
 			h := func(ctx context.Context, tx pgx.Tx, m Message) error {
 				if m.ID == killer.ID {
-					panic("out of memory")
+					runtime.Goexit()
 				}
 				return effect("billing")(ctx, tx, m)
 			}
 			committed, starts := 0, 0
-			process := func() (ended bool) {
-				defer func() { ended = recover() != nil }()
+			process := func() {
 				starts++
 				consumer := b.consumer(ConsumerOptions{CrashGuard: true})
 				for at := committed; at < len(log); {
 					rs, err := consumer.ProcessBatch(b.ctx, log[at:min(at+c.batch, len(log))], h)
 					if err != nil {
-						t.Fatal(err)
+						t.Error(err)
+						return
 					}
 					if at += len(rs); at-committed >= c.commit || at == len(log) {
 						committed = at
 					}
 				}
-				return false
 			}
-			for process() {
+			for crashes(process) {
 				if starts == 8 {
 					t.Fatal("the event is not found")
 				}
@@ -308,21 +308,19 @@ func TestCrashGuardOfParkedEvents(t *testing.T) {
 	var consumer *Consumer
 	h := func(ctx context.Context, tx pgx.Tx, m Message) error {
 		if m.ID == killer.ID {
-			panic("out of memory")
+			runtime.Goexit()
 		}
 		return effect("billing")(ctx, tx, m)
 	}
 	run := func(what string, f func() error) {
 		t.Helper()
 		for range 8 {
-			if ended := func() (ended bool) {
-				defer func() { ended = recover() != nil }()
+			if !crashes(func() {
 				consumer = b.consumer(ConsumerOptions{CrashGuard: true})
 				if err := f(); err != nil {
 					t.Error(err)
 				}
-				return false
-			}(); !ended {
+			}) {
 				return
 			}
 		}
@@ -465,7 +463,7 @@ func TestCrashGuardStops(t *testing.T) {
 func TestParkedEventsAndDiscard(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	c := b.consumer(ConsumerOptions{MaxAttempts: 1})
+	c := b.consumer(ConsumerOptions{})
 	no := func(context.Context, pgx.Tx, Message) error { return errors.New("no stock") }
 	ms := []Message{message("a", 1), message("a", 2), message("a", 3)}
 	for _, m := range ms {

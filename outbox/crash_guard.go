@@ -18,8 +18,7 @@ type crashGuard interface {
 	enter(ctx context.Context, m *Message) (guardEntry, error)
 	// leave follows an attempt that returned.
 	leave(ctx context.Context, m *Message, e guardEntry, finished bool) error
-	// recordFailure stores when the event first failed, or adopts the time that an earlier process stored.
-	// If that fails, RetryFor counts from this process's first attempt.
+	// recordFailure stores when the event first failed, for the command "walpost locate". It ignores its own errors.
 	recordFailure(ctx context.Context, m *Message)
 }
 

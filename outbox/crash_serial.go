@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"sync"
-	"time"
 )
 
 // watchLength is how many messages are recorded after a suspicious start: more than a client fetches at once.
@@ -15,9 +14,8 @@ const (
 	readStartSQL  = `select start_offset, log_offset, tries from {schema}consumer_starts` + wherePartition
 	writeStartSQL = `insert into {schema}consumer_starts as s (consumer, topic, partition, start_offset, log_offset, tries) values ($1, $2, $3, $4, $5, $6)
 on conflict (consumer, topic, partition) do update set start_offset = excluded.start_offset, log_offset = excluded.log_offset, tries = excluded.tries, updated_at = now()`
-	// markFailingSQL returns for how many seconds the event has been failing.
-	markFailingSQL = `update {schema}consumer_starts set failing = $4::uuid, failing_since = case when failing = $4::uuid then failing_since else now() end
- where consumer = $1 and topic = $2 and partition = $3 returning extract(epoch from clock_timestamp() - failing_since)::float8`
+	markFailingSQL = `update {schema}consumer_starts set failing = $4::uuid, failing_since = case when failing = $4::uuid then failing_since else now() end` +
+		wherePartition
 )
 
 // serialGuard is the crash guard of a partition whose messages come in order. It records the first message, and then
@@ -146,9 +144,5 @@ func (g *serialGuard) save(ctx context.Context, m *Message) error {
 
 func (g *serialGuard) recordFailure(ctx context.Context, m *Message) {
 	c := g.consumer
-	var seconds float64
-	if c.queryRow(ctx, "record a failure", markFailingSQL, []any{c.opt.Name, m.Topic, m.Partition, m.ID.String()}, &seconds) == nil {
-		now := c.now()
-		c.failures.backdate(m.ID, now, now.Add(-time.Duration(seconds*float64(time.Second))))
-	}
+	_ = c.exec(ctx, "record a failure", markFailingSQL, c.opt.Name, m.Topic, m.Partition, m.ID.String()) // the next failure tries again
 }

@@ -15,9 +15,9 @@ const (
 	// reserveOffsets is how far workerState.BegunBelow is raised at once. A larger step saves
 	// writes, but makes more events run alone after a crash.
 	reserveOffsets = 500
-	// maxFailingNotes bounds the failing events of a partition whose RetryFor survives a restart.
+	// maxFailingNotes bounds the failing events of a partition that are stored.
 	maxFailingNotes = 100
-	// failuresToAcquit is after how many ordinary errors of its handler an event is no longer suspected.
+	// failuresToAcquit is after how many errors of its handler an event is no longer suspected.
 	failuresToAcquit = 2
 )
 
@@ -108,7 +108,7 @@ func (g *workerGuard) reserve(ctx context.Context, offset int64) error {
 // isSuspected reports whether the event may have crashed the previous owner, and its handler would run now.
 // After a blocked aggregate most events are duplicates, which need not run alone.
 func (g *workerGuard) isSuspected(ctx context.Context, m *Message) (bool, error) {
-	if m.Offset >= g.suspectBelow || g.consumer.failures.get(m.ID).attempts >= failuresToAcquit {
+	if f := g.consumer.failures.get(m.ID); m.Offset >= g.suspectBelow || f.attempts+f.outages >= failuresToAcquit {
 		return false, nil
 	}
 	return g.consumer.wouldRunHandler(ctx, m)
@@ -134,10 +134,7 @@ func (g *workerGuard) recordFailure(ctx context.Context, m *Message) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	note := g.state.Events[m.ID]
-	switch {
-	case !note.FailingSince.IsZero():
-		c.failures.backdate(m.ID, c.now(), note.FailingSince)
-	case len(g.state.Events) < maxFailingNotes:
+	if note.FailingSince.IsZero() && len(g.state.Events) < maxFailingNotes {
 		note.Offset = m.Offset
 		note.FailingSince = c.failures.get(m.ID).since
 		g.state.Events[m.ID] = note

@@ -6,7 +6,9 @@ import "time"
 type verdict int
 
 const (
-	isNext verdict = iota // the handler is to run
+	isNext      verdict = iota // the handler is to run
+	isIgnored                  // the event is next, and no instance has a handler for it
+	isUnhandled                // the event is next, and another instance has its handler
 	isDuplicate
 	isReused // the version is the next, but an event with this id and another version was applied
 	isStale
@@ -30,6 +32,9 @@ type claim struct {
 
 	followsUnversioned bool // the aggregate's earliest other parked event has no version
 
+	typeState typeState // read only if this instance has no handler for the event
+	hasFailed bool      // read with typeState
+
 	verdict verdict
 }
 
@@ -52,7 +57,7 @@ func (c *Consumer) decide(m *Message, cl *claim, releasing bool) verdict {
 	case versioned && !cl.advanced:
 		return isGap
 	case releasing:
-		return isNext
+		return c.decideHandler(m, cl)
 	case cl.belowFloor && (!versioned || cl.newAggregate): // a known aggregate's next version is new at any age
 		return isTooOld
 	case !versioned && cl.othersSince != nil && m.AggregateID != "":
@@ -60,7 +65,7 @@ func (c *Consumer) decide(m *Message, cl *claim, releasing bool) verdict {
 	case cl.followsUnversioned && !cl.wasParked() && (m.Version == 1 || cl.newAggregate): // that event may be version 0
 		return isHeld
 	}
-	return isNext
+	return c.decideHandler(m, cl)
 }
 
 // previousVersion returns the aggregate's version before the claim, or 0.
@@ -75,15 +80,23 @@ func (cl *claim) wasParked() bool { return cl.parkedFor != "" }
 
 func (cl *claim) isRepeat() bool { return cl.verdict == isDuplicate || cl.verdict == isStale }
 
+// takesTurn reports whether the event is next in its aggregate, and is to be applied or ignored.
+func (cl *claim) takesTurn() bool { return cl.verdict == isNext || cl.verdict == isIgnored }
+
+// waitedInVain reports whether a parked event is ignored although its type has lately had a handler.
+func (cl *claim) waitedInVain() bool {
+	return cl.verdict == isIgnored && cl.wasParked() && cl.typeState == typeRetired
+}
+
 // needsCommit reports whether the claim's transaction has an effect or resolves a parked event.
 func (cl *claim) needsCommit() bool {
-	return cl.verdict == isNext || cl.verdict == isStale && cl.wasParked()
+	return cl.takesTurn() || cl.verdict == isStale && cl.wasParked()
 }
 
 // mayUnblock reports whether parked events of the aggregate may be next once the message is applied or skipped.
 // That includes repeats, because the process that applied the first copy may have exited before it released them.
 func (cl *claim) mayUnblock() bool {
-	if cl.verdict == isNext {
+	if cl.takesTurn() {
 		return cl.othersSince != nil || cl.oldSnapshot
 	}
 	return cl.othersSince != nil && cl.isRepeat()
@@ -95,6 +108,10 @@ func (cl *claim) outcome() (Outcome, Reason) {
 	switch cl.verdict {
 	case isNext:
 		return Applied, ""
+	case isIgnored:
+		return Ignored, ""
+	case isUnhandled:
+		reason = Unhandled
 	case isDuplicate:
 		return Duplicate, ""
 	case isStale:

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"testing"
 	"time"
 
@@ -29,23 +30,31 @@ const (
 // Outcomes, effects and tables must agree.
 func TestDifferentialDeliveries(t *testing.T) {
 	t.Parallel()
-	for name, singly := range map[string]bool{"receive_record": false, "receive_one": true} {
-		t.Run(name, func(t *testing.T) {
+	for _, function := range []string{"receive_record", "receive_one", "handlers"} {
+		t.Run(function, func(t *testing.T) {
 			t.Parallel()
-			compareDeliveries(t, singly)
+			compareDeliveries(t, function != "receive_record", function == "handlers")
 		})
 	}
 }
 
-func compareDeliveries(t *testing.T, singly bool) {
+// slowRetriesSQL keeps a failed event from becoming due by the clock, which would reach the two consumers at different events.
+const slowRetriesSQL = `create function delay() returns trigger language plpgsql as $$
+  begin new.next_attempt_at := new.next_attempt_at + interval '1 hour'; return new; end $$;
+create trigger delay before update on parked_events for each row when (new.attempts > old.attempts) execute function delay()`
+
+func compareDeliveries(t *testing.T, singly, byType bool) {
 	b := setup(t)
-	b.exec(`alter table effects add column message text`)
+	b.exec(`alter table effects add column message text;` + slowRetriesSQL)
 	outcomes := map[string]int{}
 	for n := 0; n*deliveriesPerSeed < *differentialSize; n++ {
 		b.exec(`truncate effects, processed_events, consumer_positions, parked_events, consumer_floors`)
 		w := newTwins(b, *differentialSeed+uint64(n))
 		if singly {
 			w.deliverer = singleConsumer{w.inSQL}
+		}
+		if byType {
+			w.deploy()
 		}
 		for range deliveriesPerSeed {
 			m := w.nextMessage()
@@ -61,13 +70,22 @@ func compareDeliveries(t *testing.T, singly bool) {
 				w.retry()
 			case 4, 5:
 				outcomes[w.skip()]++
+			case 6, 7, 8, 9:
+				if byType {
+					w.deploy()
+				}
 			}
 		}
 		clear(w.failing)
 		w.retry()
+		outcomes["waited in vain"] += must(strconv.Atoi(b.text(`select count(*)::text from consumer_failures where reason = 'ignored'`)))
 	}
 	t.Log(outcomes)
-	for _, outcome := range []string{"apply", "duplicate", "stale", "gap gap", "gap held", "first version held", "gap failed", "gap too_old", "asked", "skipped", "not next"} {
+	want := []string{"apply", "duplicate", "stale", "gap gap", "gap held", "first version held", "gap failed", "gap too_old", "asked", "skipped", "not next"}
+	if byType {
+		want = append(want, "ignored", "gap unhandled", "waited in vain", "waits for a handler")
+	}
+	for _, outcome := range want {
 		if outcomes[outcome] == 0 {
 			t.Errorf("no delivery had the outcome %q", outcome)
 		}
@@ -110,6 +128,21 @@ func newTwins(b *bench, seed uint64) *twins {
 	return w
 }
 
+// deploy turns both consumers into an instance with or without a handler for the type paid, which other instances may or may not have.
+func (w *twins) deploy() {
+	var handlers Handlers[pgx.Tx]
+	for _, eventType := range pick(w.random, []string{"moved"}, []string{"moved"}, []string{"moved", "paid"}) {
+		On(&handlers, eventType, func(context.Context, pgx.Tx, Message, struct{}) error { return nil }) // only the types count
+	}
+	keep := pick(w.random, "0", "1 hour")
+	for _, c := range []*Consumer{w.inGo, w.inSQL.Consumer} {
+		c.opt.Handlers = &handlers
+		c.types.encoded = must(handlers.encode())
+		c.types.at = time.Now().Add(day)
+		w.exec(`select store_handlers($1, $1, '{"paid": ["order"]}', $2::text::interval)`, c.opt.Name, keep)
+	}
+}
+
 // newMessage creates an aggregate's next event, or rarely a second event of its last version.
 func (w *twins) newMessage() Message {
 	r := w.random
@@ -119,10 +152,14 @@ func (w *twins) newMessage() Message {
 		key = fmt.Sprint(kind, len(w.sent)/50+r.IntN(2))
 	}
 	at := time.Now().Add(-pick(r, 0, 0, 2*twinsKeep))
+	eventType := "moved"
+	if w.inGo.opt.Handlers != nil {
+		eventType = pick(r, "moved", "moved", "moved", "moved", "paid", "paid", "paid", "noted", "noted", pick(r, "noted", "noted", "noted", ""))
+	}
 	timed := fmt.Sprintf("%012x7000%016x", at.UnixMilli(), r.Uint64())
 	random := fmt.Sprintf("0000000000004000%016x", r.Uint64())
 	pairs := []string{"id", pick(r, timed, random, fmt.Sprint(r.Uint64())), "occurredAt", pick(r, "NULL", "", at.Format(time.RFC3339)),
-		"type", "moved", "schemaVersion", "3", "tenant", `"north"`, "traceparent", "00-1", "tracestate", "a=b", "registry", "\x00\xff"}
+		"type", eventType, "schemaVersion", "3", "tenant", `"north"`, "traceparent", "00-1", "tracestate", "a=b", "registry", "\x00\xff"}
 	if kind == "versioned" || kind == "mixed" && r.IntN(2) == 0 {
 		if r.IntN(20) > 0 {
 			w.versions[key]++
@@ -192,7 +229,7 @@ func (w *twins) deliver(m Message) string {
 	want := result.Outcome.String()
 	if result.Outcome == Applied {
 		want = "apply"
-	} else if result.Reason != "" {
+	} else if result.Outcome != Ignored && result.Reason != "" {
 		want = "gap " + string(result.Reason)
 	}
 	if got := must(w.deliverer.receive(w.ctx, m, w.handler("sql")))[0].outcome; got != want {
@@ -218,7 +255,7 @@ func (w *twins) retry() {
 // skip gives up a parked event with Discard and with skip_event, and returns their answer.
 func (w *twins) skip() string {
 	id := pick(w.random, w.sent...).ID
-	reason := pick(w.random, Failed, Failed, Gap, Behind, Age)
+	reason := pick(w.random, Failed, Failed, Gap, Behind, Age, Unhandled)
 	parked := must(w.inGo.Parked(w.ctx, ParkedFilter{Reasons: []Reason{reason}}))
 	if len(parked) > 0 {
 		id = pick(w.random, parked...).Message.ID
@@ -231,6 +268,8 @@ func (w *twins) skip() string {
 		return "skipped"
 	case errors.Is(goErr, ErrNotHead) && sqlState(sqlErr) == "55000":
 		return "not next"
+	case goErr != nil && !errors.Is(goErr, ErrNotParked) && sqlState(sqlErr) == "55000":
+		return "waits for a handler"
 	case !errors.Is(goErr, ErrNotParked) || sqlState(sqlErr) != "P0002":
 		w.Fatalf("seed %d, skipping %s:\nSQL: %v\n Go: %v", w.seed, id, sqlErr, goErr)
 	}

@@ -18,6 +18,9 @@ func (c *Consumer) Discard(ctx context.Context, id uuid.UUID, why string) error 
 		if errors.Is(err, sql.ErrNoRows) {
 			return notParkedError(c.opt.Name, nil)
 		}
+		if err == nil && p.Reason == Unhandled {
+			return &Error{Text: "the event waits for an instance that has a handler for its type", HintText: parkedHints[Unhandled]}
+		}
 		if err == nil && p.Reason != Age {
 			err = c.claimHead(ctx, tx, &p.Message)
 		}
@@ -67,7 +70,7 @@ func (c *Consumer) ContinueAt(ctx context.Context, id uuid.UUID) error {
 func notParkedError(scope string, cause error) error {
 	return &Error{
 		Text:     "no such parked event for consumer " + scope,
-		HintText: "list the parked events with Consumer.Parked; a failing event may still be retried, and is parked only after RetryFor",
+		HintText: "list the parked events with Consumer.Parked; an event is not parked while its handler returns outbox.Outage",
 		Kind:     ErrNotParked,
 		Err:      cause,
 	}

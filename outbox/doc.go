@@ -30,29 +30,24 @@
 //
 // # Consuming events
 //
-// A [Handler] or [SQLHandler] does its work in the transaction that records the event as applied:
+// A handler does its work in the transaction that records the event as applied. [On] adds one for an event type:
 //
-//	func bill(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
-//		switch {
-//		case m.Type == "OrderPlaced" && m.SchemaVersion == 1:
-//			_, err := tx.Exec(ctx, `insert into invoices (order_id) values ($1)`, m.AggregateID)
-//			return err
-//		case m.Type == "OrderPlaced" || m.Type == "":
-//			return outbox.Permanent(errors.New("unknown schema version, or no type")) // parks the event
-//		}
-//		return nil // another type
-//	}
+//	var handlers outbox.Handlers[pgx.Tx] // or *sql.Tx
+//	outbox.On(&handlers, "OrderPlaced", func(ctx context.Context, tx pgx.Tx, m outbox.Message, order OrderPlaced) error {
+//		_, err := tx.Exec(ctx, `insert into invoices (order_id, amount) values ($1, $2)`, m.AggregateID, order.Amount)
+//		return err
+//	})
 //
-// Pass it to [github.com/walpost/walpost/outbox/outboxkafka.Run], which is a complete consumer, and test it
-// with package outboxtest. The example of [Handler] decodes typed payloads. Work outside the database can be
-// repeated, so pass Message.ID to other services as an idempotency key.
+// Pass the [Handlers] to [github.com/walpost/walpost/outbox/outboxkafka.Run], which is a complete consumer, and test them
+// with package outboxtest. Events of other types are ignored. A plain [Handler] or [SQLHandler] gets every event instead.
+// Work outside the database can be repeated, so pass Message.ID to other services as an idempotency key.
 //
-// With another Kafka client, create a consumer with [NewConsumer] or [NewSQLConsumer], and:
+// With another Kafka client, pass the Handlers to [NewConsumer] or [NewSQLConsumer], and:
 //
 //  1. Call [Consumer.Join] once.
-//  2. Pass each record through [Parse] to [Consumer.Process].
+//  2. Pass each record through [Parse] to [Consumer.Process], with [Handlers.Handle] as the handler.
 //  3. If there is no error, commit the offset, whatever the [Outcome]. Otherwise wait, and pass the message again.
-//  4. Call [Consumer.Retry] every few seconds.
+//  4. Call [Consumer.Retry] every five seconds. Nothing else applies a failed event, or one that waits for a handler.
 //
 // # What can go wrong
 //
@@ -60,12 +55,11 @@
 // wait there too, and all other aggregates continue. [Consumer.Parked] lists them, and [Consumer.Discard] gives one up.
 // In SQL, operators have the view consumer_failures and the functions retry_events and skip_event.
 //
-//   - A handler returns an error. The event is retried for four hours (RetryFor), because a dependency
-//     may be down, and is then parked.
-//   - The event is invalid. Wrap the error in [Permanent] to park it at once. An event whose data PostgreSQL refuses
-//     is parked too, as is one whose handler ignores a failed statement.
-//     Failed events are retried at least hourly, so deploying a fix is enough.
-//   - A handler hangs or panics. Set HandlerTimeout and ParkPanics in [ConsumerOptions]. With CrashGuard, an event
+//   - A handler fails or panics. It is tried two or three times, or once if its error is [Permanent], and the event is then parked.
+//     Failed events are retried after five seconds, at least hourly, and at every start, so deploying a fix is enough.
+//   - Something that a handler needs is down. Wrap its error in [Outage], and the event waits without being parked.
+//   - During a deploy, only another instance has the event's handler. The event is parked as [Unhandled] for that instance.
+//   - A handler hangs, or ends the process. Set HandlerTimeout in [ConsumerOptions]. With CrashGuard, an event
 //     that keeps crashing the process is parked until you call [Consumer.Resume].
 //   - A version is missing. Later versions are parked until it arrives. If it is lost, publish it again, or call
 //     [Consumer.ContinueAt]. That includes version 1, so set [FirstAny] if the group will not read each aggregate's first event.
@@ -106,7 +100,7 @@
 //
 // Writing up to 1000 events adds one round trip to a transaction. Consuming adds none on a pool or connection of pgx,
 // where a duplicate takes two, or one after another duplicate. It adds one on any other [Beginner] or with a BeginQuery,
-// two with pgx's driver for database/sql, and three statements with other drivers.
+// and four statements with database/sql. Two of those, which a batch needs only once, keep a handler from committing.
 //
 // Everything works behind PgBouncer in transaction mode. Use version 1.21 or later, with max_prepared_statements above 0.
 // Otherwise add default_query_exec_mode=exec to pgx's connection string, which costs CPU time: see docs/reference/go-runner.md.

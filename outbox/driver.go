@@ -25,8 +25,11 @@ type transaction interface {
 	commit(ctx context.Context) error
 	// rollback also works after ctx has ended, and does nothing after a commit.
 	rollback(ctx context.Context)
-	// rollbackFailed rolls back after a handler's error, and reports whether the connection was lost.
-	rollbackFailed(ctx context.Context) (disconnected bool)
+	// lend returns the transaction in the form for handlers, which cannot commit it. Call commit on the result.
+	lend(ctx context.Context) (transaction, error)
+	// wasEnded reports whether a handler has tried to end the lent transaction, as far as that is known without a statement.
+	// It may roll back if the handler has failed.
+	wasEnded(handlerFailed bool) bool
 	// abort ends the transaction while a handler may still be using it.
 	abort()
 }

@@ -16,10 +16,31 @@ func (d pgxDatabase) begin(ctx context.Context) (transaction, error) {
 	if err != nil {
 		return nil, err
 	}
-	return pgxTransaction{tx}, nil
+	return pgxTransaction{tx: tx}, nil
 }
 
-type pgxTransaction struct{ tx pgx.Tx }
+type pgxTransaction struct {
+	tx   pgx.Tx
+	lent *handlerTx // nil unless the transaction is lent
+}
+
+// handlerTx is the transaction that a handler gets. It notes an attempt to end it, and refuses to commit.
+type handlerTx struct {
+	pgx.Tx
+	ended bool
+}
+
+// Commit fails, because the event would count as applied without the rest of the handler's work.
+func (t *handlerTx) Commit(context.Context) error {
+	t.ended = true
+	return errEndedTx
+}
+
+// Rollback rolls back, and so fails the event.
+func (t *handlerTx) Rollback(ctx context.Context) error {
+	t.ended = true
+	return t.Tx.Rollback(ctx)
+}
 
 func (t pgxTransaction) exec(ctx context.Context, query string, args ...any) error {
 	_, err := t.tx.Exec(ctx, query, args...)
@@ -56,10 +77,24 @@ func (t pgxTransaction) commit(ctx context.Context) error { return t.tx.Commit(c
 
 func (t pgxTransaction) rollback(ctx context.Context) { rollback(ctx, t.tx) }
 
-func (t pgxTransaction) rollbackFailed(ctx context.Context) bool {
-	defer t.rollback(ctx)
+func (t pgxTransaction) lend(context.Context) (transaction, error) {
+	return pgxTransaction{tx: t.tx, lent: &handlerTx{Tx: t.tx}}, nil
+}
+
+// forHandler returns the transaction that a handler gets. That of ProcessTx is the caller's own.
+func (t pgxTransaction) forHandler() pgx.Tx {
+	if t.lent == nil {
+		return t.tx
+	}
+	return t.lent
+}
+
+func (t pgxTransaction) wasEnded(bool) bool {
+	if t.lent.ended {
+		return true
+	}
 	conn := t.tx.Conn()
-	return conn != nil && conn.IsClosed()
+	return conn != nil && conn.PgConn().TxStatus() == 'I' // ended by a statement
 }
 
 func (t pgxTransaction) abort() {
@@ -134,7 +169,7 @@ func (p *pipeline) begin(ctx context.Context, queries []rowQuery) (transaction, 
 		_ = results.Close() // returns the same error
 	}
 	if err == nil {
-		return pgxTransaction{tx}, nil
+		return pgxTransaction{tx: tx}, nil
 	}
 	if tx != nil {
 		rollback(ctx, tx)

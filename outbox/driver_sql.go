@@ -4,9 +4,17 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"net"
 
 	"github.com/jackc/pgx/v5"
+)
+
+// A *sql.Tx cannot be wrapped, so a cursor keeps a handler from committing it: PostgreSQL evaluates a held cursor
+// at the commit, which then fails. After a rollback, the cursor is missing.
+const (
+	declareGuardSQL = `declare "a handler must not roll back" cursor with hold for select current_setting('a handler must not commit')`
+	closeGuardSQL   = `close "a handler must not roll back"`
 )
 
 // sqlDatabase is the driver for database/sql.
@@ -51,6 +59,7 @@ type sqlTransaction struct {
 	cancel context.CancelFunc
 	// checksCommit is set if the driver returns pgx.ErrTxCommitRollback by itself.
 	checksCommit bool
+	guarded      bool // the cursor of declareGuardSQL is open
 	// conn and socket are set for pgx's driver, where cancel does not interrupt a statement that has another context.
 	// conn keeps the socket from other transactions until release.
 	conn   *sql.Conn
@@ -98,25 +107,38 @@ func (t *sqlTransaction) savepoint(ctx context.Context) (transaction, error) {
 
 func (t *sqlTransaction) commit(ctx context.Context) error {
 	defer t.rollback(ctx)
-	if !t.checksCommit {
+	var err error
+	if t.guarded {
+		err = t.exec(ctx, closeGuardSQL)
+	} else if !t.checksCommit {
 		// PostgreSQL answers the COMMIT of a failed transaction without an error, and not every driver notices.
-		err := t.exec(ctx, "select 1")
-		if sqlState(err) == inFailedTransaction {
-			return pgx.ErrTxCommitRollback
-		}
-		if err != nil {
-			return err
-		}
+		err = t.exec(ctx, "select 1")
 	}
-	return t.tx.Commit()
+	switch {
+	case err == nil:
+		return t.tx.Commit()
+	case sqlState(err) == inFailedTransaction:
+		return pgx.ErrTxCommitRollback
+	case ctx.Err() == nil && (errors.Is(err, sql.ErrTxDone) || sqlState(err) == "34000"): // invalid_cursor_name
+		return errEndedTx
+	case t.guarded && sqlState(err) == "":
+		return fmt.Errorf("the connection is lost, or the handler has left rows open: %w", err)
+	}
+	return err
 }
 
-func (t *sqlTransaction) rollback(ctx context.Context) { t.rollbackFailed(ctx) }
-
-func (t *sqlTransaction) rollbackFailed(context.Context) bool {
+func (t *sqlTransaction) rollback(context.Context) {
 	defer t.release()
-	err := t.tx.Rollback()
-	return err != nil && !errors.Is(err, sql.ErrTxDone)
+	_ = t.tx.Rollback() // fails if the transaction or its connection has ended
+}
+
+func (t *sqlTransaction) lend(ctx context.Context) (transaction, error) {
+	t.guarded = true
+	return t, t.exec(ctx, declareGuardSQL)
+}
+
+func (t *sqlTransaction) wasEnded(handlerFailed bool) bool {
+	return handlerFailed && errors.Is(t.tx.Rollback(), sql.ErrTxDone)
 }
 
 func (t *sqlTransaction) abort() {

@@ -2,8 +2,6 @@ package outbox_test
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -199,35 +197,19 @@ func invoice(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
 
 // A typed handler selects one event type and decodes its payload. An event is parked if its
 // schema version is unknown, or its payload does not decode.
-func ExampleHandler_typed() {
+func ExampleOn() {
 	type OrderMoved struct{ Warehouse string }
-	onMoved := func(_ context.Context, _ pgx.Tx, order string, e OrderMoved) error {
-		fmt.Println(order, "moved to", e.Warehouse)
+	var handlers outbox.Handlers[pgx.Tx]
+	outbox.On(&handlers, "OrderMoved", func(_ context.Context, _ pgx.Tx, m outbox.Message, moved OrderMoved) error {
+		fmt.Println(m.AggregateID, "moved to", moved.Warehouse)
 		return nil
-	}
-	handler := func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
-		switch m.Type {
-		case "": // ignoring it would drop every event of a producer that sends no type
-			return outbox.Permanent(errors.New("the record has no event type header"))
-		case "OrderMoved":
-			if m.SchemaVersion != 1 {
-				return outbox.Permanent(fmt.Errorf("unknown schema version %d of %s", m.SchemaVersion, m.Type))
-			}
-			var e OrderMoved
-			if err := json.Unmarshal(m.Value, &e); err != nil {
-				return outbox.Permanent(err)
-			}
-			return onMoved(ctx, tx, m.AggregateID, e)
-		default:
-			return nil // other types only advance the aggregate's version
-		}
-	}
+	})
 
-	consumer, err := outbox.NewConsumer(db, outbox.ConsumerOptions{Name: "tracking"})
+	consumer, err := outbox.NewConsumer(db, outbox.ConsumerOptions{Name: "tracking", Handlers: &handlers})
 	check(err)
 	m := delivered("1")
 	m.Value = []byte(`{"warehouse": "north"}`)
-	_, err = consumer.Process(context.Background(), m, handler)
+	_, err = consumer.Process(context.Background(), m, handlers.Handle)
 	check(err)
 	// Prints:
 	// o-1 moved to north
@@ -301,7 +283,7 @@ func ExampleConsumer_Resume() {
 
 func ExampleConsumer_Discard() {
 	ctx := context.Background()
-	consumer, err := outbox.NewConsumer(db, outbox.ConsumerOptions{Name: "audit", MaxAttempts: 1})
+	consumer, err := outbox.NewConsumer(db, outbox.ConsumerOptions{Name: "audit"})
 	check(err)
 	m := delivered("1")
 	_, err = consumer.Process(ctx, m, func(context.Context, pgx.Tx, outbox.Message) error { return io.ErrUnexpectedEOF })

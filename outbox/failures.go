@@ -11,10 +11,12 @@ import (
 
 // failure is the history of an unfinished event, over all calls of Process.
 type failure struct {
-	since    time.Time // the first failure; zero if there was none
-	attempts int       // errors of the handler
-	gapSince time.Time // when DeferGaps began to wait
-	touched  time.Time
+	since     time.Time // the first failure; zero if there was none
+	attempts  int       // errors of the handler that count towards parking
+	outages   int       // errors of the handler that are an Outage
+	conflicts int       // conflicts in the handler or its commit
+	gapSince  time.Time // when DeferGaps began to wait
+	touched   time.Time
 }
 
 // failures holds the history of the unfinished events. The zero value is empty.
@@ -31,20 +33,11 @@ const (
 	staleFailure = time.Hour
 )
 
-// add records a failure that counts as so many attempts, and returns the event's history.
-func (fs *failures) add(id uuid.UUID, now time.Time, attempts int) failure {
+// add records a failure, which count adds to one of the counters, and returns the event's history.
+func (fs *failures) add(id uuid.UUID, now time.Time, count func(*failure)) failure {
 	return fs.update(id, now, func(f *failure) {
 		f.since = cmp.Or(f.since, now)
-		f.attempts += attempts
-	})
-}
-
-// backdate records that the event already failed in an earlier process.
-func (fs *failures) backdate(id uuid.UUID, now, since time.Time) {
-	fs.update(id, now, func(f *failure) {
-		if since.Before(f.since) {
-			f.since = since
-		}
+		count(f)
 	})
 }
 

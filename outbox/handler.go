@@ -10,8 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Handler applies one event inside tx, which it must not commit or roll back. Work outside tx must be
-// idempotent by m.ID, because the handler runs again after a rollback.
+// Handler applies one event inside tx. The event fails if the handler commits or rolls back tx; savepoints are fine.
+// Work outside tx must be idempotent by m.ID, because the handler runs again after a rollback. A Handler gets events of
+// every type, so one that skips unknown types loses those of a new type during a deploy: see [Handlers].
 type Handler func(ctx context.Context, tx pgx.Tx, m Message) error
 
 // anyHandler is a Handler or an SQLHandler.
@@ -32,7 +33,7 @@ func (h Handler) check(c *Consumer) error {
 }
 
 func (h Handler) call(ctx context.Context, tx transaction, m Message) error {
-	return h(ctx, tx.(pgxTransaction).tx, m)
+	return h(ctx, tx.(pgxTransaction).forHandler(), m)
 }
 
 func (c *Consumer) nilHandlerError() error {
@@ -42,32 +43,42 @@ func (c *Consumer) nilHandlerError() error {
 var (
 	errTimedOut = fmt.Errorf("the handler exceeded HandlerTimeout: %w", context.DeadlineExceeded)
 	errPanicked = errors.New("the handler panicked")
+	errEndedTx  = errors.New("a handler must not commit or roll back its transaction, but may use a savepoint")
 )
 
-// runHandler calls the handler, subject to HandlerTimeout and ParkPanics.
-func (c *Consumer) runHandler(ctx context.Context, tx transaction, m *Message, h anyHandler) (err error) {
+// runHandler calls the handler in a lent transaction. It fails if the handler panics, exceeds HandlerTimeout, or ends the transaction.
+func (c *Consumer) runHandler(ctx context.Context, lent transaction, m *Message, h anyHandler) error {
 	if c.opt.HandlerTimeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, c.opt.HandlerTimeout, errTimedOut)
 		defer cancel()
 	}
-	if c.opt.ParkPanics {
-		defer func() {
-			if value := recover(); value != nil {
-				c.eventLog(m).ErrorContext(ctx, "handler panicked", "panic", value, "stack", string(debug.Stack()))
-				err = Permanent(fmt.Errorf("%w: %v", errPanicked, value))
-			}
-		}()
-	}
-	defer c.abortWhenHung(ctx, tx)()
-	err = h.call(ctx, tx, *m)
+	err := c.superviseHandler(ctx, lent, m, h)
+	var cause error
 	switch {
-	case c.opt.HandlerTimeout == 0 || !errors.Is(context.Cause(ctx), errTimedOut):
+	case c.opt.HandlerTimeout > 0 && errors.Is(context.Cause(ctx), errTimedOut):
+		cause = errTimedOut
+	case ctx.Err() == nil && lent.wasEnded(err != nil):
+		cause = errEndedTx
+	default:
 		return err
-	case err == nil || errors.Is(errTimedOut, err):
-		return errTimedOut
 	}
-	return fmt.Errorf("%w: %w", errTimedOut, err)
+	if err == nil || errors.Is(cause, err) {
+		return cause
+	}
+	return fmt.Errorf("%w: %w", cause, err)
+}
+
+// superviseHandler calls the handler, turns its panic into an error, and aborts its transaction if it hangs.
+func (c *Consumer) superviseHandler(ctx context.Context, tx transaction, m *Message, h anyHandler) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			c.eventLog(m).ErrorContext(ctx, "handler panicked", "panic", value, "stack", string(debug.Stack()))
+			err = fmt.Errorf("%w: %v", errPanicked, value)
+		}
+	}()
+	defer c.abortWhenHung(ctx, tx)()
+	return c.callHandler(ctx, tx, m, h)
 }
 
 // abortWhenHung aborts the transaction if the handler outlives its context by abortAfter. Otherwise the server

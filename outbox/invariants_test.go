@@ -296,7 +296,7 @@ func invariantO11(b *bench, v variant) error {
 	for _, versions := range [][]int64{{1, 2, 3}, {0, 0, 0}} {
 		b.exec(`truncate effects`)
 		name := fmt.Sprint("billing", versions[0])
-		c := v.consumer(b, ConsumerOptions{Name: name, MaxAttempts: 2})
+		c := v.consumer(b, ConsumerOptions{Name: name})
 		ms := make([]Message, 3)
 		bad := true
 		handler := func(ctx context.Context, tx pgx.Tx, m Message) error {

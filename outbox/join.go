@@ -15,12 +15,17 @@ on conflict (consumer) do update set kafka_group = g.kafka_group returning kafka
 	requiredColumnSQL = `select begun from {schema}parked_events limit 0`
 	// optionalColumnsSQL fails if the tables lack the failure timer or the bookmarks.
 	optionalColumnsSQL = `select failing, workers from {schema}consumer_starts limit 0`
+	// makeFailedDueSQL leaves out the events that are never retried, and those that another instance is applying.
+	makeFailedDueSQL = `update {schema}parked_events set next_attempt_at = now() where ctid = any (array(
+  select ctid from {schema}parked_events where consumer = $1 and resolved_at is null and reason = 'failed'
+     and next_attempt_at > now() and next_attempt_at < 'infinity' for update skip locked))`
 
 	upgradeHint = `as the tables' owner, run outbox.Migrate or the SQL from "walpost init --print --consumer-only"`
 )
 
 // Join registers the Kafka consumer group for which the consumer works, and creates or upgrades the consumer's
-// tables. Call it before the first event; package outboxkafka does so by itself. It returns ErrNameTaken
+// tables. It also stores the types of Handlers, and makes the failed events due, since the new process may have a fix.
+// Call it before the first event; package outboxkafka does so by itself. It returns ErrNameTaken
 // if the name belongs to another group, because each would treat the other's events as duplicates.
 func (c *Consumer) Join(ctx context.Context, group string) error {
 	if why := unfit(group, maxName); why != "" || group == "" {
@@ -37,7 +42,7 @@ func (c *Consumer) Join(ctx context.Context, group string) error {
 		return err
 	}
 	if owner == group || c.opt.SharedName {
-		return c.addOptionalColumns(ctx)
+		return c.start(ctx, group)
 	}
 	return &Error{
 		Text: fmt.Sprintf("the name %q belongs to the consumer group %q, not %q: each group would treat the other's events as duplicates",
@@ -46,6 +51,22 @@ func (c *Consumer) Join(ctx context.Context, group string) error {
 			c.sql.fill("{schema}consumer_groups"), c.opt.Name),
 		Kind: ErrNameTaken,
 	}
+}
+
+// start prepares the tables for an instance of a registered consumer.
+func (c *Consumer) start(ctx context.Context, group string) error {
+	if err := c.addOptionalColumns(ctx); err != nil {
+		return err
+	}
+	c.types.mu.Lock()
+	c.types.group = group
+	c.types.mu.Unlock()
+	if c.opt.Handlers != nil {
+		if err := c.StoreHandlers(ctx); err != nil {
+			return err
+		}
+	}
+	return c.execUntilNoConflict(ctx, "make the failed events due", makeFailedDueSQL, c.opt.Name)
 }
 
 // Since returns when the consumer's name was first registered, by the database's clock.

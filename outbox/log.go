@@ -12,12 +12,16 @@ func (c *Consumer) eventLog(m *Message) *slog.Logger {
 		"aggregate", m.AggregateType+" "+m.AggregateID, "version", m.Version)
 }
 
-// logResult logs an event that was parked, released, or skipped because another event had its version.
+// logResult logs an event that was parked, released, ignored, or skipped because another event had its version.
 func (c *Consumer) logResult(r *Result) {
 	m := &r.Message
 	switch {
 	case r.Outcome == Applied && r.Released:
 		c.eventLog(m).Info("parked event applied")
+	case r.Outcome == Ignored && r.Reason == Unhandled:
+		c.eventLog(m).Warn("parked event ignored: no instance has a handler for its type any longer")
+	case r.Outcome == Ignored && c.noteIgnoredType(m.Type):
+		c.eventLog(m).Warn("events of this type are ignored, because it has no handler")
 	case r.Outcome == Stale && c.storesID(m):
 		c.eventLog(m).Warn("event skipped: its aggregate is already at this version or a later one", "aggregate_at", r.Position,
 			"hint", "if the record's key is not the aggregate's id, as with a tenant, use IgnoreVersions; "+
@@ -26,6 +30,20 @@ func (c *Consumer) logResult(r *Result) {
 	case r.Outcome == Parked || r.Outcome == Held || r.Outcome == TooOld:
 		c.logParked(r)
 	}
+}
+
+// maxIgnoredTypes limits the types that are logged, because a producer may put anything into that header.
+const maxIgnoredTypes = 1000
+
+// noteIgnoredType remembers an ignored event's type, and reports whether it is to be logged.
+func (c *Consumer) noteIgnoredType(eventType string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ignoredTypes[eventType] || len(c.ignoredTypes) == maxIgnoredTypes {
+		return false
+	}
+	c.ignoredTypes[eventType] = true
+	return true
 }
 
 func (c *Consumer) logParked(r *Result) {
@@ -75,8 +93,9 @@ var parkedHints = map[Reason]string{
 	Gap: "the event is applied automatically when the missing version arrives; " +
 		"if that version is from before this consumer's first start, an earlier client may have applied it, so check its effect first; " +
 		"if it was lost, publish it again (see ContinueAt for the last resort); " + splitHint,
-	Failed: "fix the handler; the event is retried automatically",
-	Crash:  "fix the handler, then call Consumer.Resume, or retry_events with the event's id; the event is not retried automatically",
-	Behind: "the event is applied automatically after the earlier events of its aggregate",
-	Age:    "the event is too old to deduplicate: call Consumer.Resume if it has not been applied yet",
+	Failed:    "fix the handler; the event is retried automatically",
+	Crash:     "fix the handler, then call Consumer.Resume, or retry_events with the event's id; the event is not retried automatically",
+	Behind:    "the event is applied automatically after the earlier events of its aggregate",
+	Unhandled: "an instance with a handler for its type applies the event; without one, it is ignored after five minutes",
+	Age:       "the event is too old to deduplicate: call Consumer.Resume if it has not been applied yet",
 }

@@ -249,6 +249,18 @@ func must[T any](v T, err error) T {
 	return v
 }
 
+// crashes reports whether f has ended in runtime.Goexit, which stands for the end of the process.
+func crashes(f func()) bool {
+	returned := false
+	var process sync.WaitGroup
+	process.Go(func() {
+		f()
+		returned = true
+	})
+	process.Wait()
+	return !returned
+}
+
 func (b *bench) consumer(o ConsumerOptions) *Consumer {
 	b.Helper()
 	if o.Log == nil {

@@ -21,7 +21,7 @@ func TestMigrateGrants(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer rollback(b.ctx, tx)
-	m := &migration{tx: pgxTransaction{tx}}
+	m := &migration{tx: pgxTransaction{tx: tx}}
 	err = m.exec(b.ctx, append(append([]string{`create schema "Old"`}, objects[0].steps[0]...),
 		`create role "Grants service"; create role grants_reader; alter default privileges revoke execute on functions from public`,
 		`grant select, insert, update, delete on all tables in schema "Old" to "Grants service"; grant select on all tables in schema "Old" to grants_reader`))

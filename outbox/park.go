@@ -60,10 +60,19 @@ func (c *Consumer) recheckAndPark(ctx context.Context, tx transaction, m *Messag
 	if err != nil {
 		return err
 	}
-	if err := c.insertParked(ctx, tx, c.sql.park, m, reason, cause, attempts); err != nil || !reused {
+	if err := c.insertParked(ctx, tx, c.sql.park, m, reason, cause, attempts); err != nil {
 		return err
 	}
-	return tx.exec(ctx, c.sql.fill(neverRetrySQL), c.opt.Name, m.ID.String())
+	// These updates also reach an event that was parked before, at a gap that has closed.
+	switch {
+	case reused:
+		return tx.exec(ctx, c.sql.fill(neverRetrySQL), c.opt.Name, m.ID.String())
+	case reason == Failed:
+		return tx.exec(ctx, c.sql.fill(markFailedSQL), c.opt.Name, m.ID.String(), storable(cause.Error()))
+	case reason == Unhandled:
+		return tx.exec(ctx, c.sql.fill(awaitHandlerSQL), c.opt.Name, m.ID.String())
+	}
+	return nil
 }
 
 // recheckID returns errChanged unless the id is stored exactly if it is a reused one.

@@ -48,7 +48,7 @@ const (
 	isFirstVersionSQL = `(reason = 'held' or aggregate_version = 1 and reason <> 'gap')`
 
 	// headSQL selects an aggregate's next parked event. An event without a version is next when all earlier arrivals are
-	// resolved; with $5, versions other than the first overtake it if it has failed. Events that are too old count only with $4.
+	// resolved; with $5, versions other than the first overtake it if it is stuck. Events that are too old count only with $4.
 	headSQL = `with waiting as not materialized (
   select event_id, aggregate_version, reason, seq from {schema}parked_events
    where consumer = $1 and aggregate_type = $2 and aggregate_id = $3 and resolved_at is null and (reason <> 'too_old' or $4::boolean)
@@ -57,7 +57,7 @@ const (
 )
 select {parked} from {schema}parked_events where consumer = $1 and event_id = coalesce(
   (select event_id from (select * from waiting order by seq limit 1) earliest
-    where {version} is null and not ($5::boolean and reason in ('failed', 'crash') and not exists (select from lowest where ` + isFirstVersionSQL + `))),
+    where {version} is null and not ($5::boolean and reason in ('failed', 'crash', 'unhandled') and not exists (select from lowest where ` + isFirstVersionSQL + `))),
   (select event_id from lowest))`
 	lockParkedSQL = `select {parked} from {schema}parked_events` + whereUnresolved + ` for update`
 )

@@ -3,9 +3,9 @@ package outbox
 import "context"
 
 const (
-	// canPostponeSQL checks that the tables have version 11, and that the role may use its function $1.
-	canPostponeSQL = `select has_function_privilege(to_regproc($1), 'execute') is true`
-	postponeSQL    = `select {schema}walpost_postpone_blocked($1, $2)`
+	// mayCallSQL checks that the function $1 exists, which older tables may lack, and that the role may call it.
+	mayCallSQL  = `select has_function_privilege(to_regproc($1), 'execute') is true`
+	postponeSQL = `select {schema}walpost_postpone_blocked($1, $2)`
 
 	// pausePostponingSQL shares the lock of walpost_postpone_lock, a function that older tables lack.
 	pausePostponingSQL = `select pg_advisory_xact_lock_shared(hashtextextended('walpost.postpone.' || $1::text, 0))`
@@ -27,7 +27,7 @@ update {schema}parked_events set next_attempt_at = now() where consumer = $1 and
 // postponeBlocked hides a long queue of blocked events from Retry for up to an hour. It does nothing on older tables.
 func (c *Consumer) postponeBlocked(ctx context.Context, tx transaction) error {
 	var possible bool
-	err := tx.queryRow(ctx, canPostponeSQL, c.sql.fill("{schema}walpost_postpone_blocked")).Scan(&possible)
+	err := tx.queryRow(ctx, mayCallSQL, c.sql.fill("{schema}walpost_postpone_blocked")).Scan(&possible)
 	if err != nil || !possible {
 		return err
 	}

@@ -8,15 +8,8 @@ import (
 	"time"
 )
 
-const (
-	// quickAttempts is how often one call of Process runs a failing handler. Then the caller
-	// waits, since only the caller can stop or give up the partition.
-	quickAttempts = 5
-	// maxConflicts is how often one call repeats a transaction that conflicted with another.
-	maxConflicts = 30
-	// maxConcurrentConflicts replaces maxConflicts under Concurrent, and keeps the waits to milliseconds.
-	maxConcurrentConflicts = 3
-)
+// maxConcurrentConflicts is how often one call repeats a transaction under Concurrent, which keeps the waits to milliseconds.
+const maxConcurrentConflicts = 3
 
 var (
 	errChanged = errors.New("the aggregate was changed concurrently")
@@ -27,9 +20,9 @@ var (
 // no error, the message is finished: commit the offset. After an error, nothing has happened or
 // the outcome is unknown: do not commit the offset, wait, and call again.
 //
-// An error of h is returned after a few quick attempts, because a dependency of h may be down. The event is
-// parked if the error is Permanent, if PostgreSQL refuses its data (SQLSTATE classes 22, 23 and 54), if h
-// ignores a failed statement, or after ConsumerOptions.RetryFor.
+// If h fails or panics, it is tried two or three times, and the event is then parked for [Consumer.Retry].
+// A [Permanent] error parks it at once. An [Outage] is returned, as is the error of a database that does not accept
+// the parked event. A serialization failure, deadlock or lock timeout counts as a failure only after 30 repeats.
 //
 // Parked events that waited for the message are applied too, each in its own transaction.
 func (c *Consumer) Process(ctx context.Context, m Message, h Handler) (Result, error) {
@@ -40,6 +33,9 @@ func (c *Consumer) process(ctx context.Context, m Message, h anyHandler) (Result
 	began := c.now()
 	d := delivery{consumer: c, message: &m, handler: h, result: Result{Message: m}}
 	err := cmp.Or(h.check(c), m.check())
+	if err == nil {
+		err = c.renewHandlers(ctx)
+	}
 	if err == nil && c.mayBeFirstLateVersion(&m) {
 		err = transact(ctx, c.db.begin, func(tx transaction) error { return c.checkLateStart(ctx, tx, &m) })
 	}
@@ -75,7 +71,7 @@ const (
 	returnError                 // leave the next attempt to the caller
 )
 
-// runGuarded runs the delivery under the crash guard. A panic skips guard.leave, and so counts as a crash.
+// runGuarded runs the delivery under the crash guard. A crash skips guard.leave.
 func (d *delivery) runGuarded(ctx context.Context) error {
 	c := d.consumer
 	defer c.logWhenSlow(ctx, d.message).Stop()
@@ -103,7 +99,7 @@ func (d *delivery) runGuarded(ctx context.Context) error {
 func (d *delivery) run(ctx context.Context) error {
 	c := d.consumer
 	afterFailure := backoff{least: c.opt.BackoffMin, most: c.opt.BackoffMax}
-	afterConflict := backoff{least: min(c.opt.BackoffMin, 5*time.Millisecond), most: c.opt.BackoffMax}
+	afterConflict := c.conflictBackoff()
 	conflictsLeft := maxConflicts
 	if c.opt.Concurrent {
 		conflictsLeft = maxConcurrentConflicts
@@ -168,6 +164,9 @@ func (d *delivery) attempt(ctx context.Context) (nextStep, error) {
 	}
 	d.result.Outcome = outcome
 	d.result.Reason = reason
+	if cl.waitedInVain() {
+		d.result.Reason = Unhandled
+	}
 	d.unblocks = cl.mayUnblock()
 	return finish, nil
 }
@@ -189,37 +188,25 @@ func (d *delivery) claimAndApply(ctx context.Context) (cl claim, handlerErr, err
 		return cl, nil, nil
 	}
 	outcome, _ := cl.outcome()
-	handlerErr, err = c.applyClaimed(ctx, tx, d.message, d.handler, outcome, cl.wasParked())
+	handlerErr, err = c.applyClaimed(ctx, tx, d.message, d.handler, outcome, &cl)
 	return cl, handlerErr, err
 }
 
 // handleFailure counts a handler's error, and parks the event if further attempts are pointless.
 func (d *delivery) handleFailure(ctx context.Context, handlerErr error) (nextStep, error) {
-	if ctx.Err() != nil {
-		return returnError, context.Cause(ctx)
-	}
-	c := d.consumer
 	d.result.Attempts++
 	d.result.Err = handlerErr
-	history := c.failures.add(d.message.ID, c.now(), 1)
-	quick := d.result.Attempts < quickAttempts
-	if c.opt.Concurrent {
-		quick = history.attempts < quickAttempts // each call makes one attempt
+	switch {
+	case d.consumer.countFailure(d.message, handlerErr):
+		return finish, d.park(ctx, Failed, 0)
+	case isOutage(handlerErr):
+		return returnError, &Error{
+			Text:     d.message.String() + ": its handler reports an outage",
+			Err:      handlerErr,
+			HintText: "the event is tried again until the handler no longer returns outbox.Outage",
+		}
 	}
-	exhausted := c.hasExpired(history) || c.opt.MaxAttempts > 0 && history.attempts >= c.opt.MaxAttempts
-	if exhausted || isPermanent(handlerErr) || !quick && (isDataError(handlerErr) || isCaughtError(handlerErr)) {
-		return finish, d.park(ctx, Failed, history.attempts)
-	}
-	err := &Error{
-		Text: d.message.String() + ": its handler failed",
-		Err:  handlerErr,
-		HintText: "the event is retried; if the event itself is invalid, " +
-			"return outbox.Permanent(err) from the handler so that other aggregates continue",
-	}
-	if quick {
-		return retrySoon, err
-	}
-	return returnError, err
+	return retrySoon, &Error{Text: d.message.String() + ": its handler failed", Err: handlerErr, HintText: "the event is tried again, and then parked"}
 }
 
 // park parks the message in a new transaction, and sets the outcome.

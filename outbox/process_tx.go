@@ -9,14 +9,14 @@ import (
 )
 
 // ProcessTx is Process inside the caller's transaction: the message is finished when that commits.
-// An error of h is returned and not parked, and the caller must roll back. HandlerTimeout and ParkPanics do not
-// apply, and DeferGaps parks at once. Events that waited for the message stay parked until
+// An error of h is returned and not parked, and the caller must roll back. h gets tx itself, and its panic is not recovered.
+// HandlerTimeout does not apply, and DeferGaps parks at once. Events that waited for the message stay parked until
 // the aggregate's next message, Retry or Resume.
 func (c *Consumer) ProcessTx(ctx context.Context, tx pgx.Tx, m Message, h Handler) (Result, error) {
 	if tx == nil {
 		return c.processTx(ctx, nil, m, h)
 	}
-	return c.processTx(ctx, pgxTransaction{tx}, m, h)
+	return c.processTx(ctx, pgxTransaction{tx: tx}, m, h)
 }
 
 func (c *Consumer) processTx(ctx context.Context, tx transaction, m Message, h anyHandler) (Result, error) {
@@ -53,7 +53,7 @@ func (c *Consumer) attemptInTx(ctx context.Context, tx transaction, m *Message, 
 	switch {
 	case cl.verdict == isNext:
 		r.Attempts = 1
-		err = h.call(ctx, tx, *m)
+		err = c.callHandler(ctx, tx, m, h)
 	case c.needsFirstVersion(m, &cl):
 		err = firstVersionError(m)
 	case cl.verdict == isGap && c.opt.Versions == RejectGaps:
@@ -68,11 +68,14 @@ func (c *Consumer) attemptInTx(ctx context.Context, tx transaction, m *Message, 
 		err = c.wakeFollowers(ctx, tx, m)
 	}
 	if err == nil && cl.needsCommit() && cl.wasParked() {
-		err = c.resolveParked(ctx, tx, m, outcome)
+		err = c.resolveParked(ctx, tx, m, outcome, &cl)
 	}
 	if err == nil {
 		r.Outcome = outcome
 		r.Reason = reason
+	}
+	if err == nil && cl.waitedInVain() {
+		r.Reason = Unhandled
 	}
 	return r, err
 }

@@ -23,8 +23,8 @@ func (c singleConsumer) receive(ctx context.Context, m Message, h Handler) ([]sq
 	if err != nil {
 		return nil, err
 	}
-	if strings.HasPrefix(rows[0].outcome, "apply") {
-		rows[0].outcome = "apply"
+	if outcome, _, _ := strings.Cut(rows[0].outcome, " "); outcome == "apply" || outcome == "ignored" {
+		rows[0].outcome = outcome
 	}
 	return rows[:1], c.follow(ctx, rows, h)
 }
@@ -59,8 +59,13 @@ func (c singleConsumer) follow(ctx context.Context, rows []sqlRow, h Handler) (e
 func (c singleConsumer) apply(ctx context.Context, h Handler, function string, args, record []any) (rows []sqlRow, err error) {
 	db := c.db.(pgxDatabase)
 	args = append([]any{c.opt.Name}, args...)
+	list := placeholders(args)
+	if c.opt.Handlers != nil {
+		args = append(args, c.types.encoded)
+		list = fmt.Sprintf("%s, handlers => $%d::text::jsonb)", strings.TrimSuffix(list, ")"), len(args))
+	}
 	err = pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
-		result, _ := tx.Query(ctx, c.sql.fill(selectSQLRows+function+placeholders(args)), args...) // result has the error
+		result, _ := tx.Query(ctx, c.sql.fill(selectSQLRows+function+list), args...) // result has the error
 		rows, err = pgx.CollectRows(result, scanSQLRow)
 		switch {
 		case err != nil || len(rows) == 0:
@@ -68,7 +73,7 @@ func (c singleConsumer) apply(ctx context.Context, h Handler, function string, a
 		case len(rows) > 2 || len(rows) == 2 && !strings.HasPrefix(rows[1].outcome, "due"):
 			return fmt.Errorf("%s has returned %+v", function, rows)
 		case strings.HasPrefix(rows[0].outcome, "apply"):
-			return h(ctx, tx, rows[0].Message)
+			return c.callHandler(ctx, pgxTransaction{tx: tx}, &rows[0].Message, h)
 		}
 		return nil
 	})

@@ -5,14 +5,18 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/google/uuid"
 )
 
 const (
-	markFailedSQL   = `update {schema}parked_events set reason = 'failed', error = $3, attempts = attempts + 1, begun = 0` + whereUnresolved
+	// backoffSQL is the wait of a failed event, as in the SQL function park_record. It reads attempts before their increment.
+	backoffSQL = `least(interval '5 seconds' * 2 ^ least(attempts, 10), greatest(now() - parked_at, interval '5 seconds'), interval '1 hour')`
+
+	markFailedSQL = `update {schema}parked_events set reason = 'failed', error = $3, attempts = attempts + 1, begun = 0,
+  next_attempt_at = now() + ` + backoffSQL + whereUnresolved
+	markOutageSQL   = `update {schema}parked_events set next_attempt_at = now() + ` + backoffSQL + whereUnresolved + ` and next_attempt_at < 'infinity'`
 	markCrashedSQL  = `update {schema}parked_events set reason = 'crash', error = $3` + whereUnresolved
 	markBegunSQL    = `update {schema}parked_events set begun = begun + 1` + whereUnresolved
 	markReturnedSQL = `update {schema}parked_events set begun = 0` + whereUnresolved
@@ -41,6 +45,7 @@ const (
 	releaseContinues releaseStep = iota
 	releaseExhausted
 	releaseAtGap
+	releaseAtUnhandled
 	releaseFailed
 )
 
@@ -67,19 +72,21 @@ func (r *release) run(ctx context.Context) (err error) {
 func (r *release) applyAll(ctx context.Context) error {
 	c := r.consumer
 	conflicts := 0
+	wait := c.conflictBackoff()
 	failed := false
 	for ctx.Err() == nil {
 		step, err := r.applyHead(ctx)
 		switch {
 		case isConflict(err) && conflicts < maxConflicts:
 			conflicts++
-			if err := c.sleep(ctx, rand.N(c.opt.BackoffMin)); err != nil {
+			if err := c.sleep(ctx, wait.next()); err != nil {
 				return err
 			}
 			continue
 		case err != nil:
 			return missing(fmt.Sprintf("resume %s %s", r.aggregate.Type, r.aggregate.ID), err)
 		case step == releaseContinues:
+			conflicts, wait = 0, c.conflictBackoff()
 			continue
 		case step == releaseAtGap:
 			r.report.Waiting++
@@ -136,7 +143,7 @@ func (r *release) selectHead(ctx context.Context, tx transaction) (ParkedEvent, 
 // includes reports whether the release applies a head that is parked for the reason.
 func (r *release) includes(reason Reason) bool {
 	overtaken := r.overtaking && r.headUnversioned
-	return r.manual || reason == Gap || reason == Behind || reason == Failed && r.withFailed && !overtaken
+	return r.manual || reason == Gap || reason == Behind || (reason == Failed || reason == Unhandled) && r.withFailed && !overtaken
 }
 
 func (r *release) applyLocked(ctx context.Context, tx transaction, p *ParkedEvent, began time.Time) (releaseStep, error) {
@@ -144,7 +151,7 @@ func (r *release) applyLocked(ctx context.Context, tx transaction, p *ParkedEven
 	m := &p.Message
 	cl, err := c.claimIn(ctx, tx, m, true)
 	if err == nil && cl.verdict == isReused {
-		if !r.manual && p.Reason != Gap {
+		if !r.manual && p.Reason != Gap && p.Reason != Unhandled {
 			return releaseExhausted, nil // an operator decides
 		}
 		cl, err = c.claimReused(ctx, tx, m)
@@ -155,6 +162,14 @@ func (r *release) applyLocked(ctx context.Context, tx transaction, p *ParkedEven
 		return 0, err
 	case cl.verdict == isGap:
 		return releaseAtGap, nil
+	case cl.verdict == isUnhandled:
+		tx.rollback(ctx)
+		return releaseAtUnhandled, r.awaitHandler(ctx, p, began)
+	case cl.verdict == isIgnored:
+		result.Outcome = Ignored
+		if cl.waitedInVain() {
+			result.Reason = Unhandled
+		}
 	case cl.verdict == isDuplicate:
 		result.Outcome = Duplicate
 	case cl.verdict == isStale && p.Reason != Age: // the operator has confirmed that a too old event is new
@@ -171,16 +186,13 @@ func (r *release) applyLocked(ctx context.Context, tx transaction, p *ParkedEven
 			return 0, err
 		}
 	}
-	handlerErr, err := c.applyClaimed(ctx, tx, m, r.handler, result.Outcome, true)
+	handlerErr, err := c.applyClaimed(ctx, tx, m, r.handler, result.Outcome, &cl)
 	switch {
 	case err != nil:
 		return 0, err
-	case handlerErr != nil && ctx.Err() != nil:
-		return 0, handlerErr
 	case handlerErr != nil:
-		result.Reason = Failed
 		result.Err = handlerErr
-		return releaseFailed, r.keepParked(ctx, markFailedSQL, result, began)
+		return r.handleFailure(ctx, p, result, began)
 	case result.Outcome == Applied:
 		r.report.Applied++
 	default:
@@ -191,12 +203,40 @@ func (r *release) applyLocked(ctx context.Context, tx transaction, p *ParkedEven
 	return releaseContinues, nil
 }
 
+// handleFailure counts the result's error. An event that has only waited gets as many attempts as a new one, and a failed event gets one.
+func (r *release) handleFailure(ctx context.Context, p *ParkedEvent, result Result, began time.Time) (releaseStep, error) {
+	c := r.consumer
+	m := &p.Message
+	if isOutage(result.Err) {
+		return 0, errors.Join(result.Err, c.exec(ctx, "postpone "+m.String(), markOutageSQL, c.opt.Name, m.ID.String()))
+	}
+	if p.Reason != Failed && !c.countFailure(m, result.Err) {
+		return releaseContinues, nil
+	}
+	result.Reason = Failed
+	return releaseFailed, r.keepParked(ctx, markFailedSQL, result, began)
+}
+
+// awaitHandler leaves an event to the instances that have its handler. One that has only waited for others becomes Unhandled.
+func (r *release) awaitHandler(ctx context.Context, p *ParkedEvent, began time.Time) error {
+	c := r.consumer
+	if p.Reason != Gap && p.Reason != Behind {
+		return nil
+	}
+	err := c.exec(ctx, "park "+p.Message.String(), awaitHandlerSQL, c.opt.Name, p.Message.ID.String())
+	if err == nil {
+		c.report(Result{Message: p.Message, Outcome: Parked, Reason: Unhandled, Released: true}, began)
+	}
+	return err
+}
+
 // keepParked stores the result's error with its event, and reports the result.
 func (r *release) keepParked(ctx context.Context, template string, result Result, began time.Time) error {
 	c := r.consumer
 	m := &result.Message
 	err := c.exec(ctx, "record the error of "+m.String(), template, c.opt.Name, m.ID.String(), storable(result.Err.Error()))
 	if err == nil {
+		c.failures.forget(m.ID)
 		result.Outcome = Parked
 		c.report(result, began)
 	}

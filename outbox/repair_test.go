@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -179,8 +178,8 @@ func TestRefusedUpgradeLeavesNoSchema(t *testing.T) {
 	}
 }
 
-// TestSkipOfRetriedEventNamesRetryFor starts on version 11, which Join upgrades.
-func TestSkipOfRetriedEventNamesRetryFor(t *testing.T) {
+// TestSkipOfRetriedEvent starts on version 11, which Join upgrades.
+func TestSkipOfRetriedEvent(t *testing.T) {
 	t.Parallel()
 	dsn := testkit.Postgres(t, 0).NewDB(t)
 	for _, step := range must(SchemaOptions{Parts: Consumption}.objects())[0].steps[:11] {
@@ -191,15 +190,15 @@ func TestSkipOfRetriedEventNamesRetryFor(t *testing.T) {
 	must(0, c.Join(b.ctx, "billing"))
 	m := message("a", 1)
 	outage := errors.New("the tax service is down")
-	fail := func(context.Context, pgx.Tx, Message) error { return outage }
+	fail := func(context.Context, pgx.Tx, Message) error { return Outage(outage) }
 	if _, err := c.Process(b.ctx, m, fail); !errors.Is(err, outage) {
 		t.Fatal(err)
 	}
 	const skip = `select skip_event('billing', $1, 'obsolete')`
-	if err := b.try(skip, m.ID); sqlState(err) != "P0002" || !strings.Contains(err.Error(), "RetryFor") {
+	if err := b.try(skip, m.ID); sqlState(err) != "P0002" {
 		t.Errorf("while the event is retried: %v", err)
 	}
-	must(b.consumer(ConsumerOptions{RetryFor: time.Nanosecond}).Process(b.ctx, m, fail))
+	must(c.Process(b.ctx, m, refuseEvent))
 	b.exec(skip, m.ID)
 }
 

@@ -13,14 +13,17 @@ const (
 	Parked                       // the event is in parked_events, for the Reason
 	Held                         // the event is in parked_events, because an earlier event of its aggregate is
 	TooOld                       // the event is in parked_events, because it is too old to deduplicate
+	Ignored                      // the event is recorded like an applied one, but no instance has a handler for its type
 )
 
 // String returns the outcome's label in metrics.
 func (o Outcome) String() string {
-	if o < Applied || o > TooOld {
+	if o < Applied || o > Ignored {
 		return "none"
 	}
-	return [...]string{Applied: "applied", Duplicate: "duplicate", Stale: "stale", Parked: "parked", Held: "held", TooOld: "too_old"}[o]
+	return [...]string{
+		Applied: "applied", Duplicate: "duplicate", Stale: "stale", Parked: "parked", Held: "held", TooOld: "too_old", Ignored: "ignored",
+	}[o]
 }
 
 // Reason is why an event is parked.
@@ -28,11 +31,12 @@ type Reason string
 
 // The reasons.
 const (
-	Gap    Reason = "gap"     // its version is not the next
-	Failed Reason = "failed"  // the handler cannot apply it, or another event had its id
-	Crash  Reason = "crash"   // the process exited in its handler three times
-	Behind Reason = "held"    // an earlier event of its aggregate is parked
-	Age    Reason = "too_old" // it is older than the floor
+	Gap       Reason = "gap"       // its version is not the next
+	Failed    Reason = "failed"    // the handler cannot apply it, or another event had its id
+	Crash     Reason = "crash"     // the process exited in its handler three times
+	Behind    Reason = "held"      // an earlier event of its aggregate is parked
+	Age       Reason = "too_old"   // it is older than the floor
+	Unhandled Reason = "unhandled" // only another instance has a handler for its type
 )
 
 // outcome returns the outcome of an event that is parked for this reason.
@@ -51,7 +55,7 @@ type Result struct {
 	Consumer string
 	Message  Message
 	Outcome  Outcome // 0 when there is an error
-	Reason   Reason  // set when the event is parked
+	Reason   Reason  // set when the event is parked; Unhandled for an ignored event that has waited for a handler in vain
 	// Position is the aggregate's version before the message, if it has one.
 	Position int64
 	// Since is when the aggregate's first parked event was parked, if it has any.

@@ -8,7 +8,7 @@ import (
 // ResumeReport counts what Resume or Retry did.
 type ResumeReport struct {
 	Applied int // events whose handler ran
-	Settled int // events that turned out to be duplicates or stale
+	Settled int // events that turned out to be duplicates or stale, or were ignored
 	Failed  int // aggregates that stopped at an error of the handler
 	Waiting int // aggregates that still miss a version
 }
@@ -19,6 +19,7 @@ const listAggregatesSQL = `select aggregate_type, aggregate_id, ''` + filterSQL 
 // first parked event, uses a transaction for each, and stops at the first failure, whose error is stored with the event.
 // TooOld events are applied only if the filter names their reason, since only an operator can know that they
 // are new. An event that reuses an id is applied: discard it first if it is a repeat.
+// An event for which only another instance has a handler is left to that instance.
 func (c *Consumer) Resume(ctx context.Context, h Handler, f ParkedFilter) (ResumeReport, error) {
 	return c.resume(ctx, h, f)
 }

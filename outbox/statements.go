@@ -8,7 +8,7 @@ import (
 // statements are a consumer's frequent statements, with the schema filled in.
 type statements struct {
 	claimBoth, claimVersion, claimID, claimUnordered string
-	state, versionedState, peek, park                string
+	state, versionedState, peek, park, typeState     string
 	// fill turns any other template into a statement.
 	fill func(string) string
 }
@@ -105,6 +105,7 @@ func newStatements(schema string, o *ConsumerOptions) statements {
 		state:          fill(stateSQL + restoreScansSQL),
 		versionedState: fill(versionedStateSQL + restoreScansSQL),
 		peek:           fill(peekSQL),
+		typeState:      fill(typeStateSQL),
 		park:           fill(insertParkedSQL),
 		fill:           fill,
 	}

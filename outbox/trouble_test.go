@@ -37,8 +37,8 @@ func TestAnOutageParksNothing(t *testing.T) {
 	c := b.consumer(ConsumerOptions{})
 	failures := 0
 	h := func(ctx context.Context, tx pgx.Tx, m Message) error {
-		if failures++; failures < 10*quickAttempts {
-			return errors.New("dial tcp 10.0.0.7:443: connect: connection refused")
+		if failures++; failures < 20 {
+			return fmt.Errorf("charge: %w", Outage(errors.New("connection refused")))
 		}
 		return effect("billing")(ctx, tx, m)
 	}
@@ -54,45 +54,59 @@ func TestAnOutageParksNothing(t *testing.T) {
 	}
 }
 
-// What is the event's fault is parked soon, and anything else after RetryFor.
-func TestWhatIsParked(t *testing.T) {
+// TestAttemptsBeforeParking checks that only a handler's speed and conflicts change the number of its attempts.
+func TestAttemptsBeforeParking(t *testing.T) {
 	t.Parallel()
+	b := setup(t)
+	b.exec(`create table parts (id int primary key, whole int not null default 0 references parts deferrable initially deferred)`)
 	for name, c := range map[string]struct {
-		err      string // SQL that fails, or an error of its own
-		calls    int
-		attempts int
+		statement string
+		takes     time.Duration
+		runs      int
 	}{
-		"data that does not fit": {"select 'x'::int", 1, quickAttempts},
-		"data without an index":  {"insert into consumer_positions select 'a', 'b', string_agg(md5(n::text), ''), 1 from generate_series(1, 999) n", 1, quickAttempts},
-		"a deferred constraint":  {"insert into parts values (1)", 1, quickAttempts},
-		"a constraint":           {"insert into processed_events values (null, null)", 1, quickAttempts},
-		"a table that is away":   {"select * from nowhere", 13, 61},
-		"an error of its own":    {"", 13, 61},
-		"a conflict each time":   {"do $$ begin raise sqlstate '40P01'; end $$", 2, 1},
+		"invalid data":          {"select 'x'::int", 0, 3},
+		"a deferred constraint": {"insert into parts values (1)", 0, 3},
+		"a missing table":       {"select * from nowhere", 0, 3},
+		"a slow handler":        {"select * from nowhere", time.Minute, 2},
+		"a conflict each time":  {"do $$ begin raise sqlstate '40P01'; end $$", 0, maxConflicts + 3},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := setup(t)
-			b.exec(`create table parts (id int primary key, whole int not null default 0 references parts deferrable initially deferred)`)
-			consumer := b.consumer(ConsumerOptions{RetryFor: time.Hour})
-			clock := time.Now()
-			consumer.now = func() time.Time { return clock }
-			h := func(ctx context.Context, tx pgx.Tx, _ Message) error {
-				clock = clock.Add(time.Minute)
-				if c.err == "" {
-					return errors.New("no")
-				}
-				_, err := tx.Exec(ctx, c.err)
-				return err
-			}
-			r, calls := b.deliver(consumer, message("a", 1), h)
-			if r.Outcome != Parked || r.Reason != Failed || calls != c.calls {
-				t.Errorf("%s %s after %d calls, want it parked after %d", r.Outcome, r.Reason, calls, c.calls)
-			}
-			if got := must(consumer.Parked(b.ctx, ParkedFilter{})); len(got) != 1 || got[0].Attempts != c.attempts {
-				t.Errorf("parked %+v, want %d attempts", got, c.attempts)
-			}
+		consumer := b.consumer(ConsumerOptions{Name: name})
+		clock := time.Now()
+		consumer.now = func() time.Time { return clock }
+		runs := 0
+		r, calls := b.deliver(consumer, message("a", 1), func(ctx context.Context, tx pgx.Tx, _ Message) error {
+			runs++
+			clock = clock.Add(c.takes)
+			_, err := tx.Exec(ctx, c.statement)
+			return err
 		})
+		if r.Reason != Failed || calls != 1 || runs != c.runs {
+			t.Errorf("%s: %s %s after %d runs in %d calls, want it parked after %d runs", name, r.Outcome, r.Reason, runs, calls, c.runs)
+		}
+	}
+}
+
+// TestOwnConflictParksNothing lets the consumer's claim meet a lock timeout more often than a handler may.
+func TestOwnConflictParksNothing(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.exec(`create function refuse() returns trigger language plpgsql as $$ begin raise sqlstate '55P03'; end $$;
+		create trigger refuse before update on consumer_positions for each row execute function refuse()`)
+	c := b.consumer(ConsumerOptions{Dedup: ByVersion})
+	must(c.Process(b.ctx, message("a", 1), acceptEvent))
+	m := message("a", 2)
+	for range 3 {
+		if r, err := c.Process(b.ctx, m, acceptEvent); !isConflict(err) {
+			t.Fatalf("%s %s, %v", r.Outcome, r.Reason, err)
+		}
+	}
+}
+
+// TestOuterMarkCounts checks errors that are both Permanent and an Outage.
+func TestOuterMarkCounts(t *testing.T) {
+	permanent, outage := Permanent(Outage(ErrInvalid)), Outage(Permanent(ErrInvalid))
+	if !isPermanent(permanent) || isOutage(permanent) || isPermanent(outage) || !isOutage(outage) || Outage(nil) != nil {
+		t.Error("the inner mark counts, or nil is marked")
 	}
 }
 
@@ -109,25 +123,17 @@ func TestPermanentConflict(t *testing.T) {
 	}
 }
 
-// A process that is started more often than RetryFor parks the event, too.
-func TestRetryForGoesOnOverRestarts(t *testing.T) {
+// TestOutageIsRecorded checks the failing event that the command locate reads. A restart keeps its time.
+func TestOutageIsRecorded(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	m, other := message("a", 1), message("b", 1)
-	fails := func(context.Context, pgx.Tx, Message) error { return errors.New("no") }
-	for i, step := range []struct {
-		m    Message
-		want string
-	}{{other, "none none"}, {m, "none none"}, {m, "none parked"}} {
-		if i == 2 {
-			b.exec(`update consumer_starts set failing_since = failing_since - interval '5 hours'`)
+	m := message("a", 1)
+	for _, want := range []string{"false", "true"} {
+		if _, err := b.consumer(ConsumerOptions{CrashGuard: true}).Process(b.ctx, m, failEvent); !isOutage(err) {
+			t.Fatal(err)
 		}
-		c := b.consumer(ConsumerOptions{CrashGuard: true})
-		first, _ := c.Process(b.ctx, step.m, fails)
-		second, _ := c.Process(b.ctx, step.m, fails)
-		if got := fmt.Sprint(first.Outcome, " ", second.Outcome); got != step.want {
-			t.Errorf("start %d: %s, want %s", i, got, step.want)
-		}
+		b.expect(want, `select (failing_since < now() - interval '1 hour')::text from consumer_starts where failing = $1`, m.ID)
+		b.exec(`update consumer_starts set failing_since = failing_since - interval '5 hours'`)
 	}
 }
 
@@ -137,7 +143,6 @@ func TestConnectionsAreLost(t *testing.T) {
 	b := setup(t)
 	clock := time.Now()
 	lose := func(ctx context.Context, tx pgx.Tx, m Message) error {
-		clock = clock.Add(10 * time.Minute)
 		_ = tx.Conn().PgConn().Conn().Close()
 		_, err := tx.Exec(ctx, "select 1")
 		return err
@@ -153,14 +158,11 @@ func TestConnectionsAreLost(t *testing.T) {
 		_, err := tx.Exec(ctx, "select 1")
 		return err
 	}
-	for name, c := range map[string]struct {
-		h     Handler
-		calls int
-	}{"lost": {lose, 7}, "too slow": {tooSlow, 1}} {
-		consumer := b.consumer(ConsumerOptions{RetryFor: time.Hour, MaxAttempts: 3})
+	for name, h := range map[string]Handler{"lost": lose, "too slow": tooSlow} {
+		consumer := b.consumer(ConsumerOptions{})
 		consumer.now = func() time.Time { return clock }
-		if r, calls := b.deliver(consumer, message(name, 1), c.h); r.Outcome != Parked || r.Reason != Failed || calls != c.calls {
-			t.Errorf("%s: %s %s after %d calls, want it parked after %d", name, r.Outcome, r.Reason, calls, c.calls)
+		if r, calls := b.deliver(consumer, message(name, 1), h); r.Reason != Failed || r.Attempts != maxAttempts || calls != 1 {
+			t.Errorf("%s: %s %s after %d attempts in %d calls", name, r.Outcome, r.Reason, r.Attempts, calls)
 		}
 	}
 	// When their time comes, the first one does not keep the second one waiting.
@@ -173,7 +175,7 @@ func TestConnectionsAreLost(t *testing.T) {
 		}
 		return effect("billing")(ctx, tx, m)
 	})
-	if err == nil || r.Applied != 1 {
+	if err != nil || r != (ResumeReport{Applied: 1, Failed: 1}) {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -183,7 +185,7 @@ func TestConnectionsAreLost(t *testing.T) {
 func TestHandlerKeepsAnErrorToItself(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	c := b.consumer(ConsumerOptions{MaxAttempts: 1})
+	c := b.consumer(ConsumerOptions{})
 	h := func(ctx context.Context, tx pgx.Tx, m Message) error {
 		if m.Version == 3 {
 			_, _ = tx.Exec(ctx, "select 1/0")
@@ -200,6 +202,7 @@ func TestHandlerKeepsAnErrorToItself(t *testing.T) {
 	if r, _ := b.deliver(c, waits, h); r.Outcome != Parked || r.Reason != Failed {
 		t.Errorf("%s %s, %v", r.Outcome, r.Reason, r.Err)
 	}
+	b.expect("failed", `select reason from parked_events where event_id = $1`, waits.ID)
 	b.expect("a1 a2 b1", `select string_agg(aggregate_id || version, ' ' order by n) from effects`)
 }
 

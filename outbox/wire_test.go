@@ -159,7 +159,7 @@ func faultAt(b *bench, at int, cancels bool, wc wireCase) (over bool) {
 	w := &wire{}
 	conn := wired(b, w)
 	defer func() { _ = conn.Close(b.ctx) }()
-	o := ConsumerOptions{Name: fmt.Sprint("billing", at), FirstVersion: FirstOne, MaxAttempts: 1}
+	o := ConsumerOptions{Name: fmt.Sprint("billing", at), FirstVersion: FirstOne}
 	var db Beginner = conn
 	if wc.begins {
 		db = BeginnerFunc(conn.Begin)
@@ -232,25 +232,14 @@ func TestPanicOfAHandler(t *testing.T) {
 			}
 			c := must(NewConsumer(db, ConsumerOptions{Name: "billing"}))
 			ms := []Message{message("a", 1), message("a", 2)}
-			for range 2 {
-				for n := 1; n <= len(ms); n++ {
-					func() {
-						defer func() {
-							if recover() == nil {
-								t.Error("the panic is gone")
-							}
-						}()
-						_, _ = c.ProcessBatch(b.ctx, ms[:n], func(ctx context.Context, tx pgx.Tx, m Message) error {
-							if err := effect("billing")(ctx, tx, m); err != nil {
-								return err
-							}
-							panic("no stock")
-						})
-					}()
-				}
+			results, err := c.ProcessBatch(b.ctx, ms, func(ctx context.Context, tx pgx.Tx, m Message) error {
+				panic(fmt.Sprint("no stock: ", effect("billing")(ctx, tx, m)))
+			})
+			if err != nil || !errors.Is(results[0].Err, errPanicked) || results[1].Reason != Gap {
+				t.Fatalf("%v, %v", results, err)
 			}
 			b.expect("0", `select count(*)::text from effects`)
-			if r, err := c.ProcessBatch(b.ctx, ms, effect("billing")); err != nil || len(r) != 2 || r[1].Outcome != Applied {
+			if r, err := c.Resume(b.ctx, effect("billing"), ParkedFilter{}); err != nil || r.Applied != 2 {
 				t.Errorf("%v, %v", r, err)
 			}
 			b.expect("2", `select count(*)::text from effects`)

@@ -37,7 +37,7 @@ func TestTopicRecreatedWhileBlocked(t *testing.T) {
 			var repaired atomic.Bool
 			m := r.start(Options{Workers: workers, Handler: func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
 				if !repaired.Load() {
-					return errDown
+					return outbox.Outage(errDown)
 				}
 				return effect(ctx, tx, m)
 			}})
@@ -67,7 +67,7 @@ func TestRecreatedTopicGetsNoOldOffset(t *testing.T) {
 	r.publish(r.some(1, 3)...)
 	r.consumeTo(3, Options{Consumer: shared})
 	r.publish(r.some(4, 4)...)
-	m := r.start(Options{Consumer: shared, Handler: func(context.Context, pgx.Tx, outbox.Message) error { return errDown }})
+	m := r.start(Options{Consumer: shared, Handler: func(context.Context, pgx.Tx, outbox.Message) error { return outbox.Outage(errDown) }})
 	m.awaitLog("is blocked")
 	testkit.Await(t, "the commit that follows a fetch", func() bool {
 		m.mu.Lock()

@@ -2,10 +2,10 @@
 // Package [outbox] writes them. One call is a complete consumer:
 //
 //	err := outboxkafka.Run(ctx, pool, outboxkafka.Options{
-//		Brokers: []string{"kafka-1:9092", "kafka-2:9092", "kafka-3:9092"},
-//		Group:   "billing",
-//		Topics:  []string{"outbox.event.order"},
-//		Handler: bill,
+//		Brokers:  []string{"kafka-1:9092", "kafka-2:9092", "kafka-3:9092"},
+//		Group:    "billing",
+//		Topics:   []string{"outbox.event.order"},
+//		Handlers: &handlers, // see outbox.On
 //	})
 //
 // [RunSQL] does the same with database/sql, and so with GORM, Bun, ent, sqlx or sqlc. An aggregate's events are parked until
@@ -13,7 +13,7 @@
 // because that has expired or predates the outbox, with kafka.LastOffset, or after another client. If you leave it unset and the
 // group begins a partition above offset 0, the first event that would wait for version 1 blocks until you choose.
 //
-// The handler gets each aggregate's events in order, with a transaction that also records the event as applied.
+// The handlers get each aggregate's events in order, with a transaction that also records the event as applied.
 // An offset is committed only after its event is applied, skipped or parked, so crashes and rebalances neither lose
 // nor repeat an effect. The runner creates its tables, but no topics.
 //
@@ -31,14 +31,14 @@
 //
 // # What can go wrong
 //
-//   - A handler returns an error. The event is retried with backoff for four hours, and then parked. Meanwhile it blocks its
-//     partition; with Workers only its key, until Options.MaxBytes is full.
-//   - The event is invalid. Return [outbox.Permanent], which parks it at once. Later events of its aggregate wait
-//     for it. It is retried after a minute and then at least hourly, so deploying a fix is enough.
+//   - A handler fails or panics. It is tried two or three times, and the event is then parked. Later events of its aggregate wait
+//     for it. It is retried after five seconds, at least hourly, and when a runner starts, so deploying a fix is enough.
+//   - Something that a handler needs is down. Return [outbox.Outage], or every event is parked. The event is then retried
+//     without limit, and blocks its partition; with Workers only its key, until Options.MaxBytes is full.
 //   - A handler hangs. It is logged after a minute. Set Consumer.HandlerTimeout, and pass the handler's context to every
 //     blocking call. Only the server can end a frozen process's transaction: see docs/contract.md.
-//   - A handler panics. With Consumer.ParkPanics the event is parked like an invalid one. Otherwise the process exits, and after
-//     several exits the event is parked until you resume it through [Runner.Consumer].
+//   - A handler ends the process, as by running out of memory. After several exits, the event is parked until
+//     you resume it through [Runner.Consumer].
 //   - Records expire unread. The runner logs and counts them, even if the group's offsets have expired too.
 //     Publish them again with "walpost replay". After a crash, the count can include the last seconds' applied events.
 //   - The database is restored, or fails over to a lagging standby. The runner returns to the offsets that
@@ -56,7 +56,7 @@
 // # Monitoring
 //
 // Create the runner with [New] or [NewSQL]. A health check should fail when Progress().Blocked exceeds a minute, as in
-// the example of [Runner.Consumer]. Do not use it as a liveness or readiness probe, because one failing event
+// the example of [Runner.Consumer]. Do not use it as a liveness or readiness probe, because one handler's outage
 // fails it. [Runner.Partitions] shows each partition's error. Package outboxprom exports
 // the lag, the blocked time, missing topics, and lost and parked events, and deploy/consumer-alerts.yaml alerts on them.
 //

@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"database/sql"
-	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -23,36 +21,27 @@ import (
 // pool is the service's *pgxpool.Pool.
 var pool outbox.Beginner
 
-// isOrderPlaced reports whether the event is one that these examples handle. Its error parks the event.
-func isOrderPlaced(m outbox.Message) (bool, error) {
-	switch {
-	case m.Type == "": // ignoring it would drop every event of a producer that sends no type
-		return false, outbox.Permanent(errors.New("the record has no event type header"))
-	case m.Type != "OrderPlaced":
-		return false, nil
-	case m.SchemaVersion != 1:
-		return false, outbox.Permanent(fmt.Errorf("unknown schema version %d of %s", m.SchemaVersion, m.Type))
-	}
-	return true, nil
-}
+// OrderPlaced is the payload of the events that these examples handle.
+type OrderPlaced struct{ Article string }
 
-func reserveStock(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
-	placed, err := isOrderPlaced(m)
-	if !placed {
+// stockHandlers returns the handlers of a service on pgx.
+func stockHandlers() *outbox.Handlers[pgx.Tx] {
+	var handlers outbox.Handlers[pgx.Tx]
+	outbox.On(&handlers, "OrderPlaced", func(ctx context.Context, tx pgx.Tx, m outbox.Message, order OrderPlaced) error {
+		_, err := tx.Exec(ctx, `insert into reservations (order_id, article) values ($1, $2)`, m.AggregateID, order.Article)
 		return err
-	}
-	_, err = tx.Exec(ctx, `insert into reservations (order_id) values ($1)`, m.AggregateID)
-	return err
+	})
+	return &handlers
 }
 
 func ExampleRun() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	err := outboxkafka.Run(ctx, pool, outboxkafka.Options{
-		Brokers: []string{"kafka:9092"},
-		Group:   "stock",
-		Topics:  []string{"outbox.event.order"},
-		Handler: reserveStock,
+		Brokers:  []string{"kafka:9092"},
+		Group:    "stock",
+		Topics:   []string{"outbox.event.order"},
+		Handlers: stockHandlers(),
 	})
 	if err != nil { // before SIGTERM
 		slog.Error("stock", "err", err)
@@ -70,21 +59,20 @@ func ExampleRunSQL() {
 	}
 	const workers, day = 16, 24 * time.Hour
 	db.SetMaxIdleConns(workers + 2)
+	var handlers outbox.Handlers[*sql.Tx]
+	outbox.On(&handlers, "OrderPlaced", func(ctx context.Context, tx *sql.Tx, m outbox.Message, order OrderPlaced) error {
+		_, err := tx.ExecContext(ctx, `insert into reservations (order_id, article) values ($1, $2)`, m.AggregateID, order.Article)
+		return err
+	})
 	err = outboxkafka.RunSQL(ctx, db, outboxkafka.Options{
 		Brokers:  []string{"kafka:9092"},
 		Group:    "stock",
 		Topics:   []string{"outbox.event.order"},
+		Handlers: &handlers,
 		Workers:  workers,
-		Consumer: outbox.ConsumerOptions{HandlerTimeout: 30 * time.Second, ParkPanics: true, Floor: 29 * day},
+		Consumer: outbox.ConsumerOptions{HandlerTimeout: 30 * time.Second, Floor: 29 * day},
 		Sweep:    outbox.SweepPolicy{Processed: 30 * day, Resolved: 30 * day},
-	}, func(ctx context.Context, tx *sql.Tx, m outbox.Message) error {
-		placed, err := isOrderPlaced(m)
-		if !placed {
-			return err
-		}
-		_, err = tx.ExecContext(ctx, `insert into reservations (order_id) values ($1)`, m.AggregateID)
-		return err
-	})
+	}, nil)
 	if err != nil {
 		slog.Error("stock", "err", err)
 	}

@@ -172,7 +172,7 @@ func (r *rig) startOn(db outbox.Beginner, o Options) *member {
 		o.Topics = []string{r.topic}
 	}
 	o.Consumer.BackoffMin, o.Consumer.BackoffMax = time.Millisecond, 10*time.Millisecond
-	if o.Handler == nil {
+	if o.Handler == nil && o.Handlers == nil {
 		o.Handler = effect
 	}
 	o.CommitEvery = cmp.Or(o.CommitEvery, 20*time.Millisecond)
@@ -183,6 +183,7 @@ func (r *rig) startOn(db outbox.Beginner, o Options) *member {
 		r.Fatal(err)
 	}
 	runner.retryEvery = 50 * time.Millisecond
+	runner.storeEvery = 50 * time.Millisecond
 	runner.bookmarkEvery = 200 * time.Millisecond
 	runner.abandonAfter = cmp.Or(r.abandonAfter, runner.abandonAfter)
 	m.Runner = runner

@@ -20,11 +20,14 @@ type Options struct {
 	// Group is the consumer group, and by default the consumer's name in the database.
 	Group  string
 	Topics []string
-	// Handler applies an event in a pgx transaction. RunSQL and NewSQL take their handler as an argument instead.
+	// Handlers apply the events by type: see outbox.On.
+	Handlers outbox.AnyHandlers
+	// Handler applies every event in a pgx transaction. Beside Handlers, it must be a wrapper of their method Handle,
+	// as for tracing. RunSQL and NewSQL take it as an argument instead.
 	Handler outbox.Handler
 
-	// Consumer has the policies for duplicates, version gaps, failures, time-outs and panics. The runner
-	// sets CrashGuard (on unless SharedName is set), Concurrent and Progress.
+	// Consumer has the policies for duplicates, version gaps and time-outs. The runner
+	// sets CrashGuard (on unless SharedName is set), Concurrent, Handlers and Progress.
 	Consumer outbox.ConsumerOptions
 
 	// Dialer has the TLS, SASL and client id of all connections. The default is plain TCP. Its Resolver is not used.
@@ -58,7 +61,7 @@ type Options struct {
 	// Balancers are in order of preference. The default is range, then round robin. A group's members need one in common.
 	Balancers []kafka.GroupBalancer
 
-	// Sweep makes the runner delete old rows with outbox.Consumer.Sweep, 10 s after its start and then
+	// Sweep makes the runner delete old rows with outbox.Consumer.Sweep, 5 s after its start and then
 	// at the interval SweepEvery, by default 6 h. The zero policy deletes nothing.
 	Sweep      outbox.SweepPolicy
 	SweepEvery time.Duration
@@ -103,6 +106,9 @@ func (o *Options) setDefaults() {
 	o.Dialer = cmp.Or(o.Dialer, &kafka.Dialer{Timeout: 10 * time.Second, DualStack: true})
 	o.Log = cmp.Or(o.Log, slog.Default())
 	o.Consumer.Name = cmp.Or(o.Consumer.Name, o.Group)
+	if o.Handlers != nil {
+		o.Consumer.Handlers = o.Handlers
+	}
 	o.Consumer.Log = cmp.Or(o.Consumer.Log, o.Log)
 	o.Consumer.CrashGuard = !o.Consumer.SharedName // the groups would overwrite each other's records
 	o.Consumer.Concurrent = o.Workers > 0
@@ -117,8 +123,8 @@ func (o *Options) validate(hasHandler bool) error {
 		return o.invalid("the group has no name", "set Group, for example to the service's name")
 	case len(o.Topics) == 0 || slices.Contains(o.Topics, ""):
 		return o.invalid("the topic list is empty or has an empty entry", "specify at least one topic, such as outbox.event.order")
-	case !hasHandler:
-		return o.invalid("the handler is nil", "pass the function that applies an event")
+	case !hasHandler && o.Consumer.Handlers == nil:
+		return o.invalid("the handler is nil", "set Handlers, or pass the function that applies an event")
 	case o.Start != kafka.FirstOffset && o.Start != kafka.LastOffset:
 		return o.invalid(fmt.Sprintf("invalid start offset %d", o.Start), "use kafka.FirstOffset or kafka.LastOffset")
 	case o.Start == kafka.LastOffset && o.Consumer.FirstVersion == 0 && o.checksVersions():

@@ -3,10 +3,13 @@ package outboxkafka
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/segmentio/kafka-go"
 
 	"github.com/walpost/walpost/outbox"
 	"github.com/walpost/walpost/outbox/internal/testkit"
@@ -22,7 +25,7 @@ func TestOutage(t *testing.T) {
 	r.publish(r.some(1, 5)...)
 	m := r.start(Options{Handler: func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
 		if m.Partition == 0 && away.Load() {
-			return errors.New("connection refused")
+			return outbox.Outage(errors.New("connection refused"))
 		}
 		return effect(ctx, tx, m)
 	}})
@@ -40,27 +43,41 @@ func TestOutage(t *testing.T) {
 	}
 }
 
-// TestPanicLeavesTheLane: nothing keeps the panic of a handler from ending the process. Else its partition
-// would stand still without an error.
-func TestPanicLeavesTheLane(t *testing.T) {
+// TestStartRetriesFailedEvents parks an event for a panic, and starts a fixed release long before the event's next attempt.
+func TestStartRetriesFailedEvents(t *testing.T) {
 	t.Parallel()
 	r := setup(t, 1)
 	r.publish(r.some(1, 1)...)
-	runner, err := New(r.db, Options{
-		Brokers: r.brokers, Group: r.group, Topics: []string{r.topic},
-		Handler: func(context.Context, pgx.Tx, outbox.Message) error { panic("bug") },
-	})
-	if err != nil {
+	m := r.start(Options{Handler: func(context.Context, pgx.Tx, outbox.Message) error { panic("bug") }})
+	m.awaitLog("event parked")
+	m.stop()
+	if err := r.db.Exec(t.Context(), "update parked_events set next_attempt_at = now() + interval '1 hour'"); err != nil {
 		t.Fatal(err)
 	}
-	// The test runs the lane itself, so that it can survive the panic.
-	a := newAssignment(&membership{runner: runner}, r.client, r.topic, 0)
-	var left atomic.Bool
-	go func() {
-		defer func() { left.Store(recover() == "bug") }()
-		a.run(t.Context(), serialDispatcher{a, t.Context()}, maxFetch)
-	}()
-	testkit.Await(t, "the panic", left.Load)
+	r.start(Options{})
+	r.awaitEffects(1)
+}
+
+// TestTypesAreStoredWhileHandlersHang checks that a blocked instance keeps the others from ignoring its events.
+func TestTypesAreStoredWhileHandlersHang(t *testing.T) {
+	t.Parallel()
+	r := setup(t, 1)
+	var hangs atomic.Bool
+	var handlers outbox.Handlers[pgx.Tx]
+	outbox.On(&handlers, "", func(ctx context.Context, _ pgx.Tx, _ outbox.Message, _ struct{}) error {
+		hangs.Store(true)
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	record := event(0, "a", 1)
+	record.Headers = slices.DeleteFunc(record.Headers, func(h kafka.Header) bool { return h.Key == "event_type" })
+	r.publish(record)
+	r.start(Options{Handlers: &handlers, Drain: time.Millisecond})
+	testkit.Await(t, "the handler", hangs.Load)
+	if err := r.db.Exec(t.Context(), "update consumer_groups set handlers = '{}'"); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Await(t, "the stored type", func() bool { return r.scalar("select count(*) from consumer_groups where handlers ? ''") == 1 })
 }
 
 // TestParkedEventsComeBack: once the handler is mended, what it could not apply is,
@@ -79,7 +96,7 @@ func TestParkedEventsComeBack(t *testing.T) {
 	}})
 	testkit.Await(t, "three parked events", func() bool { return r.scalar("select count(*) from parked_events") == 3 })
 	broken.Store(false)
-	if err := r.db.Exec(t.Context(), "update parked_events set next_attempt_at = now()"); err != nil { // a minute later
+	if err := r.db.Exec(t.Context(), "update parked_events set next_attempt_at = now()"); err != nil {
 		t.Fatal(err)
 	}
 	r.awaitEffects(3)

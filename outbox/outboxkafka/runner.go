@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/walpost/walpost/outbox"
 )
 
@@ -20,6 +22,7 @@ type Runner struct {
 	processor processor
 
 	retryEvery    time.Duration // the interval between checks for due parked events
+	storeEvery    time.Duration // the interval between writes of the handlers' types
 	bookmarkEvery time.Duration // the least time between two writes of a partition's bookmark
 	abandonAfter  time.Duration // how long to wait for a handler whose context has ended
 
@@ -44,7 +47,7 @@ func Run(ctx context.Context, db outbox.Beginner, o Options) error {
 	return r.Run(ctx)
 }
 
-// RunSQL is Run for database/sql. It combines NewSQL and Runner.Run.
+// RunSQL is Run for database/sql. It combines NewSQL and Runner.Run. With Options.Handlers, h may be nil.
 func RunSQL(ctx context.Context, db *sql.DB, o Options, h outbox.SQLHandler) error {
 	r, err := NewSQL(db, o, h)
 	if err != nil {
@@ -61,6 +64,9 @@ func New(db outbox.Beginner, o Options) (*Runner, error) {
 	}
 	if r.consumer, err = outbox.NewConsumer(db, r.opt.Consumer); err != nil {
 		return nil, err
+	}
+	if hs, ok := r.opt.Consumer.Handlers.(*outbox.Handlers[pgx.Tx]); ok && o.Handler == nil {
+		o.Handler = hs.Handle
 	}
 	r.processor = pgxProcessor{r.consumer, o.Handler}
 	return r, nil
@@ -79,6 +85,9 @@ func NewSQL(db *sql.DB, o Options, h outbox.SQLHandler) (*Runner, error) {
 	if r.consumer, err = outbox.NewSQLConsumer(db, r.opt.Consumer); err != nil {
 		return nil, err
 	}
+	if hs, ok := r.opt.Consumer.Handlers.(*outbox.Handlers[*sql.Tx]); ok && h == nil {
+		h = hs.Handle
+	}
 	r.processor = sqlProcessor{r.consumer, h}
 	return r, nil
 }
@@ -90,7 +99,7 @@ func newRunner(o Options, hasHandler bool) (*Runner, error) {
 	}
 	r := &Runner{
 		opt: o, log: o.Log.With("group", o.Group),
-		retryEvery: 10 * time.Second, bookmarkEvery: 5 * time.Second, abandonAfter: 10 * time.Second,
+		retryEvery: 5 * time.Second, storeEvery: time.Minute, bookmarkEvery: 5 * time.Second, abandonAfter: 10 * time.Second,
 	}
 	r.opt.Consumer.Progress = r.progress
 	return r, nil
@@ -115,6 +124,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	upkeep.Go(func() { r.retryParked(ctx) })
+	upkeep.Go(func() { r.storeHandlers(ctx) })
 	upkeep.Go(func() { r.sweep(ctx) })
 
 	for {

@@ -142,7 +142,7 @@ func TestPoison(t *testing.T) {
 		records = append(records, event(0, "bad", v), event(0, "good", v))
 	}
 	r.publish(records...)
-	m := r.start(Options{Consumer: outbox.ConsumerOptions{MaxAttempts: 2}, Handler: handler})
+	m := r.start(Options{Handler: handler})
 	testkit.Await(t, "all six to be committed", func() bool { return r.committed()[0] == 6 })
 	m.stop()
 	if n := r.scalar("select count(*) from effects where aggregate = 'good'"); n != 3 {

@@ -2,6 +2,7 @@ package outboxkafka
 
 import (
 	"context"
+	"time"
 
 	"github.com/walpost/walpost/outbox"
 )
@@ -10,13 +11,26 @@ import (
 // because one round can run a thousand slow handlers.
 func (r *Runner) retryParked(ctx context.Context) {
 	var last lastError
-	for sleep(ctx, r.retryEvery) {
+	for running := true; running; running = sleep(ctx, r.retryEvery) {
 		report, err := r.processor.retry(ctx)
-		for err == nil && report.Applied > 0 { // more may be due than one round takes
+		for err == nil && report.Applied+report.Settled > 0 { // more may be due than one round takes
 			report, err = r.processor.retry(ctx)
 		}
 		if ctx.Err() == nil && last.update(err) {
 			r.log.WarnContext(ctx, "cannot check parked events", errorAttrs(err)...)
+		}
+	}
+}
+
+// storeHandlers keeps the handlers' types stored until ctx ends, also while every handler hangs.
+func (r *Runner) storeHandlers(ctx context.Context) {
+	var last lastError
+	for r.opt.Consumer.Handlers != nil && sleep(ctx, r.storeEvery) {
+		limited, cancel := context.WithTimeout(ctx, time.Minute)
+		err := r.consumer.StoreHandlers(limited)
+		cancel()
+		if ctx.Err() == nil && last.update(err) {
+			r.log.WarnContext(ctx, "cannot store the handlers' types", errorAttrs(err)...)
 		}
 	}
 }

@@ -96,7 +96,7 @@ func TestFailingKeyBlocksOnlyItself(t *testing.T) {
 			var passed atomic.Int64
 			r, pool := runPool(t, Options{Workers: 1, MaxBytes: maxBytes}, func(m outbox.Message) error {
 				if m.AggregateID == "a" && time.Now().Before(repaired) {
-					return errDown
+					return outbox.Outage(errDown)
 				}
 				if m.AggregateID == "b" {
 					passed.Add(1)

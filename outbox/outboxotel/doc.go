@@ -4,7 +4,7 @@
 //	tracing := outboxotel.New(outboxotel.Options{})
 //	writer, err := outbox.NewWriter(outbox.WriterOptions{Tracer: tracing})
 //	...
-//	handler := tracing.Handler(bill) // for Consumer.Process, or a runner
+//	handler := tracing.Handler(handlers.Handle) // for Consumer.Process, or for a runner beside Options.Handlers
 //
 // # Writing
 //

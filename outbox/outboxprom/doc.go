@@ -11,7 +11,7 @@
 //	walpost_consumer_blocked_seconds{consumer}          how long one event has been running or failing, or the instance cannot read or commit
 //	walpost_consumer_lost_records_total{consumer}       records that expired unread, or whose effects a restored database may lack
 //	walpost_consumer_missing_topics{consumer}           topics of this instance that do not exist in Kafka
-//	walpost_consumer_messages_total{consumer,outcome}   events dealt with
+//	walpost_consumer_messages_total{consumer,outcome}   events dealt with; the outcome ignored is apart from applied
 //	walpost_consumer_attempts_total{consumer,class}     runs of the handler: applied, failed, crashed
 //	walpost_consumer_released_total{consumer}           parked events that were applied after another one
 //	walpost_consumer_errors_total{consumer}             calls that dealt with nothing, such as without a database

@@ -166,7 +166,7 @@ func (m *Metrics) poll(ctx context.Context, consumer string, s Stater, every tim
 		m.forget(consumer)
 		return
 	}
-	for _, reason := range []outbox.Reason{outbox.Gap, outbox.Failed, outbox.Crash, outbox.Behind, outbox.Age} {
+	for _, reason := range []outbox.Reason{outbox.Gap, outbox.Failed, outbox.Crash, outbox.Behind, outbox.Age, outbox.Unhandled} {
 		m.parked.WithLabelValues(consumer, string(reason)).Set(float64(stats.Parked[reason]))
 	}
 	m.gapOpen.WithLabelValues(consumer).Set(float64(stats.Parked[outbox.Gap]))

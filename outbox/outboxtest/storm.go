@@ -18,9 +18,8 @@ import (
 // Storm delivers events to a consumer as a bad day does, and then calls check,
 // which looks at what the handler was to do: every event's effect, once.
 //
-//   - At first something that the handler needs is away, and its error is not
-//     outbox.Permanent. No event may be parked for that, so a consumer with a small
-//     MaxAttempts fails.
+//   - At first something that the handler needs is away, and its error is an
+//     outbox.Outage. No event may be parked for that.
 //   - The first time that the handler has done an event, its connection is cut
 //     before the commit, as when the process is killed there. The event comes
 //     again.
@@ -36,7 +35,8 @@ import (
 // is missing among them fails the test, as does every event that is parked in the
 // end. The consumer's database must be a pool, such as a *pgxpool.Pool or a
 // *Database. A consumer of the same name that knows the events already would make
-// the storm pointless, and fails it, too.
+// the storm pointless, and fails it, too. For a consumer with outbox.Handlers, h is their
+// method Handle.
 func Storm(t testing.TB, c *outbox.Consumer, h outbox.Handler, events []outbox.Message, check func()) {
 	t.Helper()
 	StormWithOutage(t, 0, c, h, events, check)
@@ -72,6 +72,8 @@ func (s *storm) run(t testing.TB, events []outbox.Message, check func()) {
 		t.Fatalf("outboxtest: Storm needs a consumer, a handler, events and a check")
 	}
 	s.applied = map[uuid.UUID]int{}
+	s.skippable = map[uuid.UUID]bool{}
+	s.handled = map[eventKind]bool{}
 	s.killed = map[uuid.UUID]bool{}
 	// The first one comes alone: a consumer without a pool is found out before
 	// anything uses its one connection at the same time.
@@ -102,8 +104,13 @@ type storm struct {
 	deliveries int
 	applied    map[uuid.UUID]int
 	killed     map[uuid.UUID]bool
-	problem    error // the first one
+	skippable  map[uuid.UUID]bool // the events that were ignored, or parked and perhaps ignored later
+	handled    map[eventKind]bool // the kinds of events that have reached the handler
+	problem    error              // the first one
 }
+
+// eventKind is what decides whether outbox.Handlers have a handler for an event.
+type eventKind struct{ eventType, aggregateType string }
 
 // lanes is how many aggregates are worked on at the same time.
 const lanes = 6
@@ -195,6 +202,9 @@ func (s *storm) deliver(ctx context.Context, m outbox.Message) error {
 		if err == nil && r.Outcome == outbox.Applied {
 			s.applied[m.ID]++
 		}
+		if r.Outcome == outbox.Ignored || r.Outcome == outbox.Parked || r.Outcome == outbox.Held {
+			s.skippable[m.ID] = true
+		}
 		again := s.applied[m.ID] > 1
 		s.mu.Unlock()
 		switch {
@@ -217,8 +227,8 @@ func (s *storm) deliver(ctx context.Context, m outbox.Message) error {
 	}
 }
 
-// failedCalls is how many calls of the handler fail at first: more than the attempts of one
-// delivery.
+// failedCalls is how many calls of the handler fail at first: more than the attempts after which
+// an ordinary error parks an event.
 const failedCalls = 7
 
 // handlerOf is a handler whose transaction has the type Tx.
@@ -229,10 +239,11 @@ func disturb[Tx any](s *storm, h handlerOf[Tx], kill func(context.Context, Tx) e
 	return func(ctx context.Context, tx Tx, m outbox.Message) error {
 		s.mu.Lock()
 		s.calls++
+		s.handled[eventKind{m.Type, m.AggregateType}] = true
 		away := s.calls <= failedCalls || time.Now().Before(s.back)
 		s.mu.Unlock()
 		if away {
-			return errors.New("outboxtest: simulated outage of a handler dependency")
+			return outbox.Outage(errors.New("outboxtest: simulated outage of a handler dependency"))
 		}
 		if err := h(ctx, tx, m); err != nil {
 			return err
@@ -287,7 +298,8 @@ func (s *storm) look(ctx context.Context, events []outbox.Message) {
 		}
 	}
 	for _, m := range events {
-		if !s.killed[m.ID] {
+		ignored := s.skippable[m.ID] && !s.handled[eventKind{m.Type, m.AggregateType}]
+		if !s.killed[m.ID] && !ignored {
 			s.note(fmt.Errorf("%s was skipped as a duplicate or stale, but the handler never applied it", &m))
 		}
 	}

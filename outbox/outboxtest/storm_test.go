@@ -43,7 +43,7 @@ func TestO6StormAppliesOnce(t *testing.T) {
 
 var outage = flag.Duration("outage", 3*time.Second, "how long what the handler needs is away in TestStormWithOutage")
 
-// TestStormWithOutage: with the default options an outage costs no event and no manual step. A consumer with less patience fails.
+// TestStormWithOutage: with the default options an outage costs no event and no manual step.
 func TestStormWithOutage(t *testing.T) {
 	t.Parallel()
 	db := open(t, outbox.SchemaOptions{})
@@ -54,8 +54,24 @@ func TestStormWithOutage(t *testing.T) {
 		t.Fatal(err)
 	}
 	outboxtest.StormWithOutage(t, *outage, c, h, events, check(len(events)))
-	wantFailure(t, "simulated outage", func(tb testing.TB) {
-		outboxtest.StormWithOutage(tb, time.Minute, consumer(t, db, outbox.ConsumerOptions{Name: "impatient", RetryFor: time.Second}), h, events[:1], func() {})
+}
+
+// TestStormWithHandlers ignores two versions, of which the storm delivers one too early.
+func TestStormWithHandlers(t *testing.T) {
+	t.Parallel()
+	db := open(t, outbox.SchemaOptions{})
+	events := moves(t, db, 1, 5, true)
+	for i := range events {
+		events[i].Type = []string{"Moved", "Noted", "Noted", "Moved", "Moved"}[i]
+	}
+	h, _ := ledger(t, db)
+	var handlers outbox.Handlers[pgx.Tx]
+	outbox.On(&handlers, "Moved", func(ctx context.Context, tx pgx.Tx, m outbox.Message, _ struct{}) error { return h(ctx, tx, m) })
+	outboxtest.Storm(t, consumer(t, db, outbox.ConsumerOptions{Handlers: &handlers}), handlers.Handle, events, func() {
+		var got string
+		if err := db.QueryRow(t.Context(), `select string_agg(version::text, ' ' order by version) from ledger`).Scan(&got); err != nil || got != "1 4 5" {
+			t.Errorf("applied %q, %v", got, err)
+		}
 	})
 }
 
@@ -100,11 +116,6 @@ func TestStormFindsFaults(t *testing.T) {
 			outboxtest.Storm(tb, consumer(t, db, outbox.ConsumerOptions{Name: "fails"}), func(context.Context, pgx.Tx, outbox.Message) error {
 				return outbox.Permanent(errors.New("out of stock"))
 			}, events, nothing)
-		})
-	})
-	t.Run("a consumer that gives up in an outage", func(t *testing.T) {
-		wantFailure(t, "simulated outage", func(tb testing.TB) {
-			outboxtest.Storm(tb, consumer(t, db, outbox.ConsumerOptions{Name: "impatient", MaxAttempts: 5}), right, events, nothing)
 		})
 	})
 	t.Run("a missing version", func(t *testing.T) {

@@ -49,8 +49,8 @@ func TestStormWithEveryPolicy(t *testing.T) {
 	})
 }
 
-// TestFailuresAreBlamedAlike checks on each driver which failures park an event, and that a fixed handler applies it.
-func TestFailuresAreBlamedAlike(t *testing.T) {
+// TestFailuresParkAlike checks on each driver that a failure parks its event, and that a fixed handler applies it.
+func TestFailuresParkAlike(t *testing.T) {
 	t.Parallel()
 	statement := func(query string) handler {
 		return func(_ context.Context, run runFunc, _ outbox.Message) error { return run(query) }
@@ -72,9 +72,11 @@ func TestFailuresAreBlamedAlike(t *testing.T) {
 			return apply(ctx, run, m)
 		}},
 		"time-out": {
-			outbox.ConsumerOptions{MaxAttempts: 1, HandlerTimeout: 50 * time.Millisecond}, statement("select pg_sleep(2)"), context.DeadlineExceeded,
+			outbox.ConsumerOptions{HandlerTimeout: 50 * time.Millisecond}, statement("select pg_sleep(2)"), context.DeadlineExceeded,
 		},
-		"panic": {options: outbox.ConsumerOptions{ParkPanics: true}, handler: func(ctx context.Context, run runFunc, m outbox.Message) error {
+		"lost connection":    {handler: statement("select pg_terminate_backend(pg_backend_pid())")},
+		"rollback statement": {handler: statement("rollback")},
+		"panic": {handler: func(ctx context.Context, run runFunc, m outbox.Message) error {
 			panic(fmt.Sprint("bug after the effect: ", apply(ctx, run, m)))
 		}},
 	}
@@ -86,16 +88,8 @@ func TestFailuresAreBlamedAlike(t *testing.T) {
 				t.Errorf("%s: %s %s for %v; %v", name, r.Outcome, r.Reason, r.Err, err)
 			}
 		}
-		c := s.consumer(outbox.ConsumerOptions{MaxAttempts: 1, CrashGuard: true})
-		r, err := s.process(c, message("disconnected", 1), func(_ context.Context, run runFunc, _ outbox.Message) error {
-			_ = run("select pg_terminate_backend(pg_backend_pid())")
-			return io.EOF
-		})
-		if err == nil {
-			t.Errorf("a lost connection counted as an attempt: %s", r.Outcome)
-		}
 		s.checkApplied(0)
-		_, err = s.retry(c, apply)
+		_, err := s.retry(s.consumer(outbox.ConsumerOptions{CrashGuard: true}), apply)
 		must.OK(t, err)
 		s.checkApplied(len(cases))
 	})
@@ -105,7 +99,7 @@ func TestFailuresAreBlamedAlike(t *testing.T) {
 func TestTimeoutEndsStatementWithoutContext(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, sqlDrivers, func(t *testing.T, s *service) {
-		c := s.consumer(outbox.ConsumerOptions{MaxAttempts: 1, HandlerTimeout: 50 * time.Millisecond})
+		c := s.consumer(outbox.ConsumerOptions{HandlerTimeout: 50 * time.Millisecond})
 		s.db.SetMaxOpenConns(1) // parking needs the aborted connection's place
 		r, err := c.ProcessSQL(t.Context(), message("a", 1), func(_ context.Context, tx *sql.Tx, _ outbox.Message) error {
 			_, err := tx.ExecContext(context.Background(), "select pg_sleep(60)")

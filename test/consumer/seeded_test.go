@@ -62,7 +62,7 @@ func TestSeededFaults(t *testing.T) {
 		f := &faults{attempts: map[uuid.UUID]uint64{}}
 		// Without version checks, only the runner keeps the order.
 		policy := outbox.ConsumerOptions{
-			Name: k.name, Dedup: outbox.ByID, ParkPanics: true,
+			Name: k.name, Dedup: outbox.ByID,
 			HandlerTimeout: 500 * time.Millisecond, BackoffMin: 20 * time.Millisecond, BackoffMax: 200 * time.Millisecond,
 		}
 		operator := s.consumer(outbox.ConsumerOptions{Name: k.name, Dedup: outbox.ByID})
