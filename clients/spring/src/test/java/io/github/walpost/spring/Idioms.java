@@ -352,7 +352,7 @@ final class Idioms {
         @Unbatched
         public void hibernatesSynchronization(int number) {
             first().amount++;
-            session().getTransaction().registerSynchronization(new Synchronization() {
+            ((Session) entities.getDelegate()).getTransaction().registerSynchronization(new Synchronization() {
                 @Override
                 public void beforeCompletion() {
                     helpers.note(number + " ends with " + first().amount);

@@ -12,8 +12,6 @@ import io.micrometer.prometheusmetrics.PrometheusConfig;
 import io.micrometer.prometheusmetrics.PrometheusMeterRegistry;
 import java.net.ConnectException;
 import java.sql.Connection;
-import java.time.Duration;
-import java.time.Instant;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -140,7 +138,7 @@ class OperationsIT {
     @Test
     void actionsOnEveryListedEventNeitherRepeatNorDiscardAnEffect() throws Exception {
         TestTopic topic = TestTopic.create(1);
-        OutboxEvent old = placed("old").withId(EventIds.derive(Instant.now().minus(Duration.ofDays(60)), "old"));
+        OutboxEvent old = placed("old").withId(UUID.fromString("01600000-0000-7000-8000-000000000000")); // its id dates from 2017
         List<OutboxEvent> events = List.of(placed("bad"), placed("bad"), placed("bad"), old);
         topic.send(0, events);
         withListener(topic).run(context -> {
