@@ -125,7 +125,7 @@ func checkUpkeep(b *bench, schema string) {
 	retry(acceptEvent, "{failed:1:0,gap:1:0}") // not due yet
 	b.exec(c.sql.fill(`update {schema}parked_events set parked_at = now() - interval '20 minutes', next_attempt_at = now()`))
 	retry(refuseEvent, "{failed:1:2,gap:1:2}")
-	b.expect("2 true", c.sql.fill(`select attempts || ' ' || (next_attempt_at - now() between '15 minutes' and '25 minutes')
+	b.expect("2 true", c.sql.fill(`select attempts || ' ' || (next_attempt_at - now() between '0' and '10 seconds')
 		from {schema}parked_events where reason = 'failed'`))
 	b.expect("2", c.sql.fill(`select sum(events)::text from {schema}consumer_failures`))
 	b.expect("1", c.sql.fill(`select {schema}retry_events('billing')::text`))

@@ -31,8 +31,8 @@ var consumerTableFiles = [...]string{
 
 // consumerFunctionFiles hold the current functions and views, which the newest step creates or replaces.
 var consumerFunctionFiles = []string{
-	"consumer_superseded", "consumer_read", "consumer_handlers", "consumer_receive", "consumer_release", "consumer_bookmark",
-	"consumer_single", "consumer_repair", "consumer_upkeep", "consumer_grants",
+	"consumer_superseded", "consumer_read", "consumer_handlers", "consumer_receive", "consumer_plain", "consumer_release",
+	"consumer_bookmark", "consumer_single", "consumer_repair", "consumer_upkeep", "consumer_grants",
 }
 
 const (

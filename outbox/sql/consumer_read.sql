@@ -89,8 +89,8 @@ begin
   return bytes;
 end $$;
 
--- walpost_header returns the first header with a value, trying the aliases in order. An empty value counts, and yields null.
-create or replace function {schema}walpost_header(header_names text[], header_values bytea[], aliases text[])
+-- walpost_find_header returns the first header with a value, trying the aliases in order. An empty value counts, and yields null.
+create or replace function {schema}walpost_find_header(header_names text[], header_values bytea[], aliases text[])
 returns bytea language plpgsql strict as $$
 declare
   first bytea := header_values[array_position(header_names, aliases[1])];
@@ -99,8 +99,6 @@ declare
 begin
   if substr(first, 1, 1) <> all ('{"{","\"",""}') then -- the relay's own headers need no search, and are not JSON
     return first;
-  elsif not header_names && aliases then
-    return null;
   end if;
   foreach name in array aliases loop
     foreach i in array array_positions(header_names, name) loop
@@ -111,6 +109,11 @@ begin
   end loop;
   return null;
 end $$;
+
+-- walpost_header is walpost_find_header, but the planner inlines it, so a missing header costs no call.
+create or replace function {schema}walpost_header(header_names text[], header_values bytea[], aliases text[]) returns bytea language sql as $$
+  select case when header_names && aliases then {schema}walpost_find_header(header_names, header_values, aliases) end
+$$;
 
 -- walpost_number reads a decimal number within the bounds, and returns null for anything else.
 create or replace function {schema}walpost_number(bytes bytea, lowest bigint, highest bigint) returns bigint language plpgsql strict as $$
@@ -123,19 +126,27 @@ begin
   return case when digits::numeric between lowest and highest then digits::bigint end;
 end $$;
 
+-- walpost_plain_time reads the relay's own spellings of a time, which need no captures. It returns null for other spellings,
+-- and for 29 February, whose cast can fail.
+create or replace function {schema}walpost_plain_time(spelled text) returns timestamptz language sql stable as $$
+  select case when spelled ~ '^2[0-9]{3}-(?:(?:0[1-9]|1[0-2])-(?:0[1-9]|1[0-9]|2[0-8])|(?:0[13-9]|1[0-2])-(?:29|30)|(?:0[13578]|1[02])-31)'
+                             '[T ](?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9](?:\.[0-9]{1,6})?(?:Z|\+00)$'
+               and spelled not like '%T%+00' then spelled::timestamptz end
+$$;
+
 -- walpost_time reads RFC 3339, PostgreSQL's own format, or Debezium's microseconds, and returns null for anything else.
 -- A plain cast would also accept words such as "now", and depend on the session's time zone.
 create or replace function {schema}walpost_time(bytes bytea) returns timestamptz language plpgsql strict as $$
 declare
   spelled text := encode(bytes, 'escape');
+  plain   timestamptz := {schema}walpost_plain_time(spelled);
   part    text[];
   clock   timestamp;
   shift   interval;
   micros  bigint;
 begin
-  -- The relay's own spellings need no captures, which are slow.
-  if spelled ~ '^2\d{3}-\d\d-\d\d[T ](?:[01]\d|2[0-3]):\d\d:[0-5]\d(?:\.\d{1,6})?(?:Z|\+00)$' and spelled not like '%T%+00' then
-    return spelled::timestamptz;
+  if plain is not null then
+    return plain;
   end if;
   part := regexp_match(spelled, '^(\d{4})-(\d\d)-(\d\d)(?:T| +)((?:[01]?\d|2[0-3]):[0-5]\d:[0-5]\d)(?:[.,](\d+))?'
                                 '(?:Z|([+-])([01]\d|2[0-4])(?::([0-5]\d|60))?(?::([0-5]\d|60))?)$');
@@ -196,26 +207,30 @@ begin
   return encode(hash, 'hex')::uuid;
 end $$;
 
+-- walpost_escaped returns the first header of a name as text, in which NULs, backslashes and bytes above 127 are escaped.
+create or replace function {schema}walpost_escaped(names text[], contents bytea[], name text) returns text language sql immutable as $$
+  select encode(contents[array_position(names, name)], 'escape')
+$$;
+
+-- walpost_is_plain is true if an escaped value is not empty, has no escape, and does not begin as a converter's JSON does.
+create or replace function {schema}walpost_is_plain(escaped text) returns boolean language sql immutable as $$
+  select (ascii(escaped) <> all ('{0,34,123}'::integer[]) and strpos(escaped, chr(92)) = 0) is true
+$$;
+
 -- walpost_read_record reads a record as outbox.Parse does in Go. The row lacks the headers, which walpost_park adds.
--- The row of a tombstone without an id is null.
+-- The row of a tombstone without an id is null. The relay's own spellings are read with expressions that the planner inlines,
+-- because a transaction's first call of another function costs as much as a query.
 create or replace function {schema}walpost_read_record(
   consumer text, topic text, partition integer, "offset" bigint, key bytea, value bytea,
   names text[], contents bytea[], record_time timestamptz, any_id boolean
 ) returns {schema}parked_events language plpgsql as $$
 declare
   e       {schema}parked_events;
-  id      bytea := {schema}walpost_header(names, contents, '{id}');
-  kind    bytea := {schema}walpost_header(names, contents, '{aggregate_type,aggregateType,aggregatetype}');
-  version bytea := {schema}walpost_header(names, contents, '{aggregate_version,aggregateVersion,aggregateversion}');
-  layout  bytea := {schema}walpost_header(names, contents, '{schema_version,schemaVersion,schemaversion}');
+  spelled text;
+  id      bytea;
+  kind    bytea;
   fault   text;
 begin
-  if id is null and key is not null and value is null and array_dims(names) is not distinct from array_dims(contents) then
-    return null;
-  end if;
-  if kind is null then
-    kind := convert_to(regexp_replace(topic, '^.*?outbox\.event\.(?=.)', ''), 'UTF8');
-  end if;
   e.consumer := consumer;
   e.topic := topic;
   e.kafka_partition := partition;
@@ -223,30 +238,57 @@ begin
   e.key := key;
   e.value := value;
   e.record_time := case when isfinite(record_time) then record_time end;
-  e.aggregate_type := {schema}walpost_key(kind, kind, 255);
-  e.aggregate_id := coalesce({schema}walpost_key({schema}walpost_unwrap(key), key, 2048), '');
-  e.aggregate_version := case when e.aggregate_id <> '' then {schema}walpost_number(version, 1, 9223372036854775807) end;
-  e.schema_version := coalesce({schema}walpost_number(layout, 1, 2147483647), 1);
-  e.occurred_at := {schema}walpost_time({schema}walpost_header(names, contents, '{occurred_at,occurredAt,occurredat}'));
-  e.event_type := coalesce({schema}walpost_text(
-    {schema}walpost_header(names, contents, '{event_type,eventType,eventtype,type,ce_type,event-type}')), '');
+  e.aggregate_type := {schema}walpost_escaped(names, contents, 'aggregate_type');
+  if not {schema}walpost_is_plain(e.aggregate_type) or octet_length(e.aggregate_type) > 255 then
+    kind := coalesce({schema}walpost_header(names, contents, '{aggregate_type,aggregateType,aggregatetype}'),
+                     convert_to(regexp_replace(topic, '^.*?outbox\.event\.(?=.)', ''), 'UTF8'));
+    e.aggregate_type := {schema}walpost_key(kind, kind, 255);
+  end if;
+  e.aggregate_id := encode(key, 'escape');
+  if not {schema}walpost_is_plain(e.aggregate_id) or length(key) > 2048 then
+    e.aggregate_id := coalesce({schema}walpost_key({schema}walpost_unwrap(key), key, 2048), '');
+  end if;
+  e.event_type := {schema}walpost_escaped(names, contents, 'event_type');
+  if not {schema}walpost_is_plain(e.event_type) then
+    e.event_type := coalesce({schema}walpost_text(
+      {schema}walpost_header(names, contents, '{event_type,eventType,eventtype,type,ce_type,event-type}')), '');
+  end if;
+  spelled := {schema}walpost_escaped(names, contents, 'aggregate_version');
+  if e.aggregate_id <> '' and octet_length(spelled) between 1 and 18 and ltrim(spelled, '0123456789') = '' then
+    e.aggregate_version := nullif(spelled::bigint, 0);
+  elsif e.aggregate_id <> '' then
+    e.aggregate_version := {schema}walpost_number(
+      {schema}walpost_header(names, contents, '{aggregate_version,aggregateVersion,aggregateversion}'), 1, 9223372036854775807);
+  end if;
+  e.schema_version := case when contents[array_position(names, 'schema_version')] = '1' then 1 else coalesce({schema}walpost_number(
+    {schema}walpost_header(names, contents, '{schema_version,schemaVersion,schemaversion}'), 1, 2147483647), 1) end;
+  spelled := {schema}walpost_escaped(names, contents, 'occurred_at');
+  e.occurred_at := coalesce({schema}walpost_plain_time(spelled),
+                            {schema}walpost_time({schema}walpost_header(names, contents, '{occurred_at,occurredAt,occurredat}')));
   e.tenant_id := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{tenant_id,tenantId,tenant}')), '');
   e.traceparent := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{traceparent}')), '');
   e.tracestate := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{tracestate}')), '');
-  e.event_id := {schema}walpost_uuid(id);
-  if e.event_id is null and any_id then
-    e.event_id := {schema}walpost_hashed_id(e.aggregate_type, e.aggregate_id, id);
+  spelled := {schema}walpost_escaped(names, contents, 'id');
+  if spelled like '________-____-____-____-____________' and octet_length(replace(spelled, '-', '')) = 32 and spelled ~ '^[0-9a-f-]*$' then
+    e.event_id := nullif(spelled::uuid, '00000000-0000-0000-0000-000000000000');
   end if;
-  if topic is null or partition is null or "offset" is null then
+  if e.event_id is null then
+    id := {schema}walpost_header(names, contents, '{id}');
+    if id is null and key is not null and value is null and array_dims(names) is not distinct from array_dims(contents) then
+      return null;
+    end if;
+    e.event_id := coalesce({schema}walpost_uuid(id), case when any_id then {schema}walpost_hashed_id(e.aggregate_type, e.aggregate_id, id) end);
+  end if;
+  if num_nulls(e.event_id, topic, partition, "offset") = 0 and array_dims(names) = array_dims(contents) then
+    return e;
+  elsif topic is null or partition is null or "offset" is null then
     fault := 'its place is incomplete. Pass its topic, partition and offset';
   elsif array_dims(names) is distinct from array_dims(contents) then
     fault := 'header_names and header_values differ in length. Pass one value, or null, for each name';
   elsif id is null then
     fault := 'it has no id header, so it is not an event. Consume only outbox topics, or move the group''s offset past this record';
-  elsif e.event_id is null then
-    fault := format('its id "%s" is not a UUID. Pass any_id => true to accept such ids', encode(substr(id, 1, 60), 'escape'));
   else
-    return e;
+    fault := format('its id "%s" is not a UUID. Pass any_id => true to accept such ids', encode(substr(id, 1, 60), 'escape'));
   end if;
   raise invalid_parameter_value using message = format('record at %s/%s offset %s: %s', topic, partition, "offset", fault);
 end $$;

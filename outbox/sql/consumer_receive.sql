@@ -1,13 +1,12 @@
 -- walpost_result returns the row that the caller gets for an event. The reason of an event that has ever failed is failed,
 -- also after a repair has changed the stored one.
 create or replace function {schema}walpost_result(outcome text, e {schema}parked_events, header_names text[], header_values bytea[])
-returns {schema}walpost_event language plpgsql as $$
-begin
-  return row(outcome, e.event_id, e.event_type, e.aggregate_type, e.aggregate_id, e.aggregate_version, e.value,
+returns {schema}walpost_event language sql immutable as $$
+  select row(outcome, e.event_id, e.event_type, e.aggregate_type, e.aggregate_id, e.aggregate_version, e.value,
     e.schema_version, e.occurred_at, e.tenant_id, e.traceparent, e.tracestate,
     coalesce(header_names, '{}'), coalesce(header_values, '{}'), e.topic, e.key,
-    case when e.attempts > 0 then 'failed' else e.reason end)::{schema}walpost_event;
-end $$;
+    case when e.attempts > 0 then 'failed' else e.reason end)::{schema}walpost_event
+$$;
 
 -- walpost_check_call refuses an invalid consumer name, and an isolation level that hides what other instances commit.
 create or replace function {schema}walpost_check_call(consumer text) returns void language plpgsql as $$
@@ -20,6 +19,13 @@ begin
   end if;
 end $$;
 
+-- walpost_event_time returns the time from which an event's age is counted. An id of version 7 begins with its time in milliseconds.
+create or replace function {schema}walpost_event_time(e {schema}parked_events, replayed boolean) returns timestamptz language sql stable as $$
+  select case when substr(e.event_id::text, 15, 1) = '7'
+              then to_timestamp(('x' || replace(left(e.event_id::text, 13), '-', ''))::bit(48)::bigint / 1000.0)
+              else coalesce(e.occurred_at, case when not replayed then e.record_time end, '-infinity') end
+$$;
+
 -- walpost_is_too_old is true if a sweep may have deleted the row that would show the event as applied.
 create or replace function {schema}walpost_is_too_old(e {schema}parked_events, replayed boolean) returns boolean language plpgsql as $$
 declare
@@ -29,10 +35,8 @@ begin
     from {schema}consumer_floors where consumer = e.consumer;
   if bound is null then
     return false;
-  elsif substr(e.event_id::text, 15, 1) = '7' then -- the id begins with its time in milliseconds
-    return to_timestamp(('x' || replace(left(e.event_id::text, 13), '-', ''))::bit(48)::bigint / 1000.0) < bound;
   end if;
-  return coalesce(e.occurred_at, case when not replayed then e.record_time end, '-infinity') < bound;
+  return {schema}walpost_event_time(e, replayed) < bound;
 end $$;
 
 -- walpost_lock_position locks the position of the event's aggregate, and returns its version.

@@ -14,7 +14,14 @@ begin
     perform {schema}walpost_move_bookmark(consumer, topic, partition, "position", "offset", "offset");
   end if;
   e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
-  received := {schema}walpost_receive(e, header_names, header_values, from_beginning, handlers);
+  if e.aggregate_version is not null and {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
+    if {schema}walpost_claim_plain(e, from_beginning) then
+      received := {schema}walpost_result('apply', e, header_names, header_values);
+    end if;
+  end if;
+  if received.outcome is null then
+    received := {schema}walpost_receive(e, header_names, header_values, from_beginning, handlers);
+  end if;
   return next received;
   if {schema}walpost_may_release(e, received.outcome) then
     return query select * from {schema}walpost_release_up_to(e, retrying => false, room => 0);
@@ -52,7 +59,10 @@ declare
   names    text[];
   contents bytea[];
   e        {schema}parked_events;
+  events   {schema}parked_events[];
   received {schema}walpost_event;
+  results  {schema}walpost_event[];
+  plain    boolean := not header_names && '{walpost-replay,walpost-row-time}';
   blocked  boolean;
 begin
   perform {schema}walpost_check_call(consumer);
@@ -72,7 +82,25 @@ begin
     passed := passed + header_counts[i];
     e := {schema}walpost_read_record(consumer, topic, partition, offsets[i], keys[i], payloads[i], names, contents,
       to_timestamp(nullif(record_millis[i], -1) / 1000.0), any_id);
-    received := {schema}walpost_receive(e, names, contents, from_beginning, handlers);
+    received := {schema}walpost_result('apply', e, names, contents);
+    if e.event_id is null then
+      plain := false;
+    elsif not {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
+      received.outcome := {schema}walpost_decide_handler(e, handlers);
+      plain := plain and received.outcome <> 'unhandled';
+    end if;
+    events[i] := e;
+    results[i] := received;
+  end loop;
+  if plain then
+    if {schema}walpost_claim_batch(events, from_beginning) then
+      return query select * from unnest(results);
+      return;
+    end if;
+  end if;
+  for i in 1 .. cardinality(offsets) loop
+    e := events[i];
+    received := {schema}walpost_receive(e, results[i].header_names, results[i].header_values, from_beginning, handlers);
     blocked := received.outcome = 'gap';
     if not blocked and {schema}walpost_may_release(e, received.outcome) then
       blocked := exists (select from {schema}walpost_release_up_to(e, retrying => false, room => 0));

@@ -315,8 +315,8 @@ begin
   end if;
   return bytes;
 end $$;
--- walpost_header returns the first header with a value, trying the aliases in order. An empty value counts, and yields null.
-create or replace function {schema}walpost_header(header_names text[], header_values bytea[], aliases text[])
+-- walpost_find_header returns the first header with a value, trying the aliases in order. An empty value counts, and yields null.
+create or replace function {schema}walpost_find_header(header_names text[], header_values bytea[], aliases text[])
 returns bytea language plpgsql strict as $$
 declare
   first bytea := header_values[array_position(header_names, aliases[1])];
@@ -325,8 +325,6 @@ declare
 begin
   if substr(first, 1, 1) <> all ('{"{","\"",""}') then -- the relay's own headers need no search, and are not JSON
     return first;
-  elsif not header_names && aliases then
-    return null;
   end if;
   foreach name in array aliases loop
     foreach i in array array_positions(header_names, name) loop
@@ -337,6 +335,10 @@ begin
   end loop;
   return null;
 end $$;
+-- walpost_header is walpost_find_header, but the planner inlines it, so a missing header costs no call.
+create or replace function {schema}walpost_header(header_names text[], header_values bytea[], aliases text[]) returns bytea language sql as $$
+  select case when header_names && aliases then {schema}walpost_find_header(header_names, header_values, aliases) end
+$$;
 -- walpost_number reads a decimal number within the bounds, and returns null for anything else.
 create or replace function {schema}walpost_number(bytes bytea, lowest bigint, highest bigint) returns bigint language plpgsql strict as $$
 declare
@@ -347,19 +349,26 @@ begin
   end if;
   return case when digits::numeric between lowest and highest then digits::bigint end;
 end $$;
+-- walpost_plain_time reads the relay's own spellings of a time, which need no captures. It returns null for other spellings,
+-- and for 29 February, whose cast can fail.
+create or replace function {schema}walpost_plain_time(spelled text) returns timestamptz language sql stable as $$
+  select case when spelled ~ '^2[0-9]{3}-(?:(?:0[1-9]|1[0-2])-(?:0[1-9]|1[0-9]|2[0-8])|(?:0[13-9]|1[0-2])-(?:29|30)|(?:0[13578]|1[02])-31)'
+                             '[T ](?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9](?:\.[0-9]{1,6})?(?:Z|\+00)$'
+               and spelled not like '%T%+00' then spelled::timestamptz end
+$$;
 -- walpost_time reads RFC 3339, PostgreSQL's own format, or Debezium's microseconds, and returns null for anything else.
 -- A plain cast would also accept words such as "now", and depend on the session's time zone.
 create or replace function {schema}walpost_time(bytes bytea) returns timestamptz language plpgsql strict as $$
 declare
   spelled text := encode(bytes, 'escape');
+  plain   timestamptz := {schema}walpost_plain_time(spelled);
   part    text[];
   clock   timestamp;
   shift   interval;
   micros  bigint;
 begin
-  -- The relay's own spellings need no captures, which are slow.
-  if spelled ~ '^2\d{3}-\d\d-\d\d[T ](?:[01]\d|2[0-3]):\d\d:[0-5]\d(?:\.\d{1,6})?(?:Z|\+00)$' and spelled not like '%T%+00' then
-    return spelled::timestamptz;
+  if plain is not null then
+    return plain;
   end if;
   part := regexp_match(spelled, '^(\d{4})-(\d\d)-(\d\d)(?:T| +)((?:[01]?\d|2[0-3]):[0-5]\d:[0-5]\d)(?:[.,](\d+))?'
                                 '(?:Z|([+-])([01]\d|2[0-4])(?::([0-5]\d|60))?(?::([0-5]\d|60))?)$');
@@ -416,26 +425,28 @@ begin
   hash := set_byte(hash, 8, (get_byte(hash, 8) & 63) | 128);
   return encode(hash, 'hex')::uuid;
 end $$;
+-- walpost_escaped returns the first header of a name as text, in which NULs, backslashes and bytes above 127 are escaped.
+create or replace function {schema}walpost_escaped(names text[], contents bytea[], name text) returns text language sql immutable as $$
+  select encode(contents[array_position(names, name)], 'escape')
+$$;
+-- walpost_is_plain is true if an escaped value is not empty, has no escape, and does not begin as a converter's JSON does.
+create or replace function {schema}walpost_is_plain(escaped text) returns boolean language sql immutable as $$
+  select (ascii(escaped) <> all ('{0,34,123}'::integer[]) and strpos(escaped, chr(92)) = 0) is true
+$$;
 -- walpost_read_record reads a record as outbox.Parse does in Go. The row lacks the headers, which walpost_park adds.
--- The row of a tombstone without an id is null.
+-- The row of a tombstone without an id is null. The relay's own spellings are read with expressions that the planner inlines,
+-- because a transaction's first call of another function costs as much as a query.
 create or replace function {schema}walpost_read_record(
   consumer text, topic text, partition integer, "offset" bigint, key bytea, value bytea,
   names text[], contents bytea[], record_time timestamptz, any_id boolean
 ) returns {schema}parked_events language plpgsql as $$
 declare
   e       {schema}parked_events;
-  id      bytea := {schema}walpost_header(names, contents, '{id}');
-  kind    bytea := {schema}walpost_header(names, contents, '{aggregate_type,aggregateType,aggregatetype}');
-  version bytea := {schema}walpost_header(names, contents, '{aggregate_version,aggregateVersion,aggregateversion}');
-  layout  bytea := {schema}walpost_header(names, contents, '{schema_version,schemaVersion,schemaversion}');
+  spelled text;
+  id      bytea;
+  kind    bytea;
   fault   text;
 begin
-  if id is null and key is not null and value is null and array_dims(names) is not distinct from array_dims(contents) then
-    return null;
-  end if;
-  if kind is null then
-    kind := convert_to(regexp_replace(topic, '^.*?outbox\.event\.(?=.)', ''), 'UTF8');
-  end if;
   e.consumer := consumer;
   e.topic := topic;
   e.kafka_partition := partition;
@@ -443,30 +454,57 @@ begin
   e.key := key;
   e.value := value;
   e.record_time := case when isfinite(record_time) then record_time end;
-  e.aggregate_type := {schema}walpost_key(kind, kind, 255);
-  e.aggregate_id := coalesce({schema}walpost_key({schema}walpost_unwrap(key), key, 2048), '');
-  e.aggregate_version := case when e.aggregate_id <> '' then {schema}walpost_number(version, 1, 9223372036854775807) end;
-  e.schema_version := coalesce({schema}walpost_number(layout, 1, 2147483647), 1);
-  e.occurred_at := {schema}walpost_time({schema}walpost_header(names, contents, '{occurred_at,occurredAt,occurredat}'));
-  e.event_type := coalesce({schema}walpost_text(
-    {schema}walpost_header(names, contents, '{event_type,eventType,eventtype,type,ce_type,event-type}')), '');
+  e.aggregate_type := {schema}walpost_escaped(names, contents, 'aggregate_type');
+  if not {schema}walpost_is_plain(e.aggregate_type) or octet_length(e.aggregate_type) > 255 then
+    kind := coalesce({schema}walpost_header(names, contents, '{aggregate_type,aggregateType,aggregatetype}'),
+                     convert_to(regexp_replace(topic, '^.*?outbox\.event\.(?=.)', ''), 'UTF8'));
+    e.aggregate_type := {schema}walpost_key(kind, kind, 255);
+  end if;
+  e.aggregate_id := encode(key, 'escape');
+  if not {schema}walpost_is_plain(e.aggregate_id) or length(key) > 2048 then
+    e.aggregate_id := coalesce({schema}walpost_key({schema}walpost_unwrap(key), key, 2048), '');
+  end if;
+  e.event_type := {schema}walpost_escaped(names, contents, 'event_type');
+  if not {schema}walpost_is_plain(e.event_type) then
+    e.event_type := coalesce({schema}walpost_text(
+      {schema}walpost_header(names, contents, '{event_type,eventType,eventtype,type,ce_type,event-type}')), '');
+  end if;
+  spelled := {schema}walpost_escaped(names, contents, 'aggregate_version');
+  if e.aggregate_id <> '' and octet_length(spelled) between 1 and 18 and ltrim(spelled, '0123456789') = '' then
+    e.aggregate_version := nullif(spelled::bigint, 0);
+  elsif e.aggregate_id <> '' then
+    e.aggregate_version := {schema}walpost_number(
+      {schema}walpost_header(names, contents, '{aggregate_version,aggregateVersion,aggregateversion}'), 1, 9223372036854775807);
+  end if;
+  e.schema_version := case when contents[array_position(names, 'schema_version')] = '1' then 1 else coalesce({schema}walpost_number(
+    {schema}walpost_header(names, contents, '{schema_version,schemaVersion,schemaversion}'), 1, 2147483647), 1) end;
+  spelled := {schema}walpost_escaped(names, contents, 'occurred_at');
+  e.occurred_at := coalesce({schema}walpost_plain_time(spelled),
+                            {schema}walpost_time({schema}walpost_header(names, contents, '{occurred_at,occurredAt,occurredat}')));
   e.tenant_id := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{tenant_id,tenantId,tenant}')), '');
   e.traceparent := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{traceparent}')), '');
   e.tracestate := nullif({schema}walpost_text({schema}walpost_header(names, contents, '{tracestate}')), '');
-  e.event_id := {schema}walpost_uuid(id);
-  if e.event_id is null and any_id then
-    e.event_id := {schema}walpost_hashed_id(e.aggregate_type, e.aggregate_id, id);
+  spelled := {schema}walpost_escaped(names, contents, 'id');
+  if spelled like '________-____-____-____-____________' and octet_length(replace(spelled, '-', '')) = 32 and spelled ~ '^[0-9a-f-]*$' then
+    e.event_id := nullif(spelled::uuid, '00000000-0000-0000-0000-000000000000');
   end if;
-  if topic is null or partition is null or "offset" is null then
+  if e.event_id is null then
+    id := {schema}walpost_header(names, contents, '{id}');
+    if id is null and key is not null and value is null and array_dims(names) is not distinct from array_dims(contents) then
+      return null;
+    end if;
+    e.event_id := coalesce({schema}walpost_uuid(id), case when any_id then {schema}walpost_hashed_id(e.aggregate_type, e.aggregate_id, id) end);
+  end if;
+  if num_nulls(e.event_id, topic, partition, "offset") = 0 and array_dims(names) = array_dims(contents) then
+    return e;
+  elsif topic is null or partition is null or "offset" is null then
     fault := 'its place is incomplete. Pass its topic, partition and offset';
   elsif array_dims(names) is distinct from array_dims(contents) then
     fault := 'header_names and header_values differ in length. Pass one value, or null, for each name';
   elsif id is null then
     fault := 'it has no id header, so it is not an event. Consume only outbox topics, or move the group''s offset past this record';
-  elsif e.event_id is null then
-    fault := format('its id "%s" is not a UUID. Pass any_id => true to accept such ids', encode(substr(id, 1, 60), 'escape'));
   else
-    return e;
+    fault := format('its id "%s" is not a UUID. Pass any_id => true to accept such ids', encode(substr(id, 1, 60), 'escape'));
   end if;
   raise invalid_parameter_value using message = format('record at %s/%s offset %s: %s', topic, partition, "offset", fault);
 end $$;
@@ -558,13 +596,12 @@ end $$;
 -- walpost_result returns the row that the caller gets for an event. The reason of an event that has ever failed is failed,
 -- also after a repair has changed the stored one.
 create or replace function {schema}walpost_result(outcome text, e {schema}parked_events, header_names text[], header_values bytea[])
-returns {schema}walpost_event language plpgsql as $$
-begin
-  return row(outcome, e.event_id, e.event_type, e.aggregate_type, e.aggregate_id, e.aggregate_version, e.value,
+returns {schema}walpost_event language sql immutable as $$
+  select row(outcome, e.event_id, e.event_type, e.aggregate_type, e.aggregate_id, e.aggregate_version, e.value,
     e.schema_version, e.occurred_at, e.tenant_id, e.traceparent, e.tracestate,
     coalesce(header_names, '{}'), coalesce(header_values, '{}'), e.topic, e.key,
-    case when e.attempts > 0 then 'failed' else e.reason end)::{schema}walpost_event;
-end $$;
+    case when e.attempts > 0 then 'failed' else e.reason end)::{schema}walpost_event
+$$;
 -- walpost_check_call refuses an invalid consumer name, and an isolation level that hides what other instances commit.
 create or replace function {schema}walpost_check_call(consumer text) returns void language plpgsql as $$
 begin
@@ -575,6 +612,12 @@ begin
     raise feature_not_supported using message = 'the consumer''s functions need the isolation level read committed';
   end if;
 end $$;
+-- walpost_event_time returns the time from which an event's age is counted. An id of version 7 begins with its time in milliseconds.
+create or replace function {schema}walpost_event_time(e {schema}parked_events, replayed boolean) returns timestamptz language sql stable as $$
+  select case when substr(e.event_id::text, 15, 1) = '7'
+              then to_timestamp(('x' || replace(left(e.event_id::text, 13), '-', ''))::bit(48)::bigint / 1000.0)
+              else coalesce(e.occurred_at, case when not replayed then e.record_time end, '-infinity') end
+$$;
 -- walpost_is_too_old is true if a sweep may have deleted the row that would show the event as applied.
 create or replace function {schema}walpost_is_too_old(e {schema}parked_events, replayed boolean) returns boolean language plpgsql as $$
 declare
@@ -584,10 +627,8 @@ begin
     from {schema}consumer_floors where consumer = e.consumer;
   if bound is null then
     return false;
-  elsif substr(e.event_id::text, 15, 1) = '7' then -- the id begins with its time in milliseconds
-    return to_timestamp(('x' || replace(left(e.event_id::text, 13), '-', ''))::bit(48)::bigint / 1000.0) < bound;
   end if;
-  return coalesce(e.occurred_at, case when not replayed then e.record_time end, '-infinity') < bound;
+  return {schema}walpost_event_time(e, replayed) < bound;
 end $$;
 -- walpost_lock_position locks the position of the event's aggregate, and returns its version.
 -- An aggregate without a position gets the initial one, unless that is null.
@@ -887,6 +928,84 @@ begin
          next_attempt_at = now() + least(first_wait * 2 ^ least(p.attempts, 10), greatest(now() - p.parked_at, first_wait), interval '1 hour')
    where p.consumer = consumer and p.event_id = event_id and p.reason in ('gap', 'held', 'failed', 'unhandled')
      and (p.resolved_at is null) is true; -- rules out the partial indexes, which look empty while the statistics are stale
+end $$;
+-- walpost_obstacles has a row if walpost_decide might not apply an event although it is new and next: it is parked, its aggregate has
+-- a parked event, or it begins an aggregate whose position may have been swept or whose start is in question. The planner inlines it.
+create or replace function {schema}walpost_obstacles(e {schema}parked_events, from_beginning boolean) returns setof boolean language sql stable as $$
+  select true
+   where exists (select from {schema}parked_events p where p.consumer = e.consumer and p.event_id = e.event_id offset 0)
+      or e.aggregate_id <> '' and exists (
+           select from {schema}parked_events p
+            where (p.consumer, p.aggregate_type, p.aggregate_id) = (e.consumer, e.aggregate_type, e.aggregate_id) and p.resolved_at is null offset 0)
+      or e.aggregate_version = 1 and (
+           exists (select from {schema}consumer_floors f where f.consumer = e.consumer and f.positions is not null offset 0)
+           or from_beginning is null and exists (
+                select from {schema}consumer_starts s
+                 where (s.consumer, s.topic, s.partition) = (e.consumer, e.topic, e.kafka_partition) and s.began_late offset 0))
+$$;
+-- walpost_claim_plain is the short path of walpost_decide for an event with a version. If the event is new, next and not parked,
+-- it records the id and the version. Otherwise it leaves nothing and returns false. It looks for parked events again after
+-- the insert, which may have waited for an instance that has parked this one.
+create or replace function {schema}walpost_claim_plain(e {schema}parked_events, from_beginning boolean) returns boolean language plpgsql as $$
+begin
+  insert into {schema}processed_events (consumer, event_id) select e.consumer, e.event_id
+   where not exists (select from {schema}parked_events where consumer = e.consumer and event_id = e.event_id) on conflict do nothing;
+  if not found then
+    return false;
+  elsif e.aggregate_version > 1 then
+    update {schema}consumer_positions set version = e.aggregate_version, updated_at = now()
+     where (consumer, aggregate_type, aggregate_id, version) = (e.consumer, e.aggregate_type, e.aggregate_id, e.aggregate_version - 1)
+       and not exists (select from {schema}parked_events where consumer = e.consumer and event_id = e.event_id);
+  else
+    insert into {schema}consumer_positions (consumer, aggregate_type, aggregate_id, version)
+    select e.consumer, e.aggregate_type, e.aggregate_id, 1 where not exists (select from {schema}walpost_obstacles(e, from_beginning))
+    on conflict do nothing;
+  end if;
+  if found then
+    return true;
+  end if;
+  delete from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
+  return false;
+end $$;
+-- walpost_claim_batch is walpost_claim_plain for all events of a batch, of which none is a replay. It succeeds only if none
+-- of their aggregates has a parked event. Each position advances by its number of events, and must then be at their last version.
+create or replace function {schema}walpost_claim_batch(events {schema}parked_events[], from_beginning boolean) returns boolean language plpgsql as $$
+declare
+  claimed bigint;
+  is_next boolean;
+begin
+  insert into {schema}processed_events (consumer, event_id) select e.consumer, e.event_id from unnest(events) e
+   where not exists (select from {schema}parked_events p where p.consumer = e.consumer and p.event_id = e.event_id offset 0)
+  on conflict do nothing;
+  get diagnostics claimed = row_count;
+  if claimed < cardinality(events) then
+    raise sqlstate 'WP003';
+  end if;
+  with numbered as (
+    select consumer, aggregate_type, aggregate_id, aggregate_version,
+           aggregate_version - row_number() over (partition by aggregate_type, aggregate_id order by ordinality) as expected
+      from unnest(events) with ordinality where aggregate_version is not null
+  ), runs as (
+    select consumer, aggregate_type, aggregate_id, count(*) as length,
+           case when min(expected) = max(expected) then max(aggregate_version) end as last_version
+      from numbered group by aggregate_type, aggregate_id, consumer
+  ), moved as (
+    insert into {schema}consumer_positions as p (consumer, aggregate_type, aggregate_id, version)
+    select consumer, aggregate_type, aggregate_id, length from runs order by aggregate_type, aggregate_id
+    on conflict (consumer, aggregate_type, aggregate_id) do update set version = p.version + excluded.version, updated_at = now()
+    returning aggregate_type, aggregate_id, version
+  )
+  select not exists (select aggregate_type, aggregate_id, last_version from runs except select * from moved) into is_next;
+  if not is_next or exists (
+       select from unnest(events) e, {schema}walpost_obstacles(e, from_beginning)
+       union all
+       select from {schema}consumer_floors f, unnest(events) e
+        where f.consumer = events[1].consumer and e.aggregate_version is null and {schema}walpost_event_time(e, false) < f.floor) then
+    raise sqlstate 'WP003';
+  end if;
+  return true;
+exception when sqlstate 'WP003' or numeric_value_out_of_range then -- undoes the writes
+  return false;
 end $$;
 -- walpost_is_first_version is true for a parked event that begins its aggregate's versions, and so waits while the aggregate's
 -- earliest parked event has no version. No other version is ever held. continue_at ends the wait by setting the reason gap.
@@ -1295,7 +1414,14 @@ begin
     perform {schema}walpost_move_bookmark(consumer, topic, partition, "position", "offset", "offset");
   end if;
   e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
-  received := {schema}walpost_receive(e, header_names, header_values, from_beginning, handlers);
+  if e.aggregate_version is not null and {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
+    if {schema}walpost_claim_plain(e, from_beginning) then
+      received := {schema}walpost_result('apply', e, header_names, header_values);
+    end if;
+  end if;
+  if received.outcome is null then
+    received := {schema}walpost_receive(e, header_names, header_values, from_beginning, handlers);
+  end if;
   return next received;
   if {schema}walpost_may_release(e, received.outcome) then
     return query select * from {schema}walpost_release_up_to(e, retrying => false, room => 0);
@@ -1331,7 +1457,10 @@ declare
   names    text[];
   contents bytea[];
   e        {schema}parked_events;
+  events   {schema}parked_events[];
   received {schema}walpost_event;
+  results  {schema}walpost_event[];
+  plain    boolean := not header_names && '{walpost-replay,walpost-row-time}';
   blocked  boolean;
 begin
   perform {schema}walpost_check_call(consumer);
@@ -1351,7 +1480,25 @@ begin
     passed := passed + header_counts[i];
     e := {schema}walpost_read_record(consumer, topic, partition, offsets[i], keys[i], payloads[i], names, contents,
       to_timestamp(nullif(record_millis[i], -1) / 1000.0), any_id);
-    received := {schema}walpost_receive(e, names, contents, from_beginning, handlers);
+    received := {schema}walpost_result('apply', e, names, contents);
+    if e.event_id is null then
+      plain := false;
+    elsif not {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
+      received.outcome := {schema}walpost_decide_handler(e, handlers);
+      plain := plain and received.outcome <> 'unhandled';
+    end if;
+    events[i] := e;
+    results[i] := received;
+  end loop;
+  if plain then
+    if {schema}walpost_claim_batch(events, from_beginning) then
+      return query select * from unnest(results);
+      return;
+    end if;
+  end if;
+  for i in 1 .. cardinality(offsets) loop
+    e := events[i];
+    received := {schema}walpost_receive(e, results[i].header_names, results[i].header_values, from_beginning, handlers);
     blocked := received.outcome = 'gap';
     if not blocked and {schema}walpost_may_release(e, received.outcome) then
       blocked := exists (select from {schema}walpost_release_up_to(e, retrying => false, room => 0));
