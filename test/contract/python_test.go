@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -29,12 +30,18 @@ func pythonExample(name string, args ...string) example {
 }
 
 // TestPythonPackage runs the package's own tests. pytest fails if it finds none.
+// WALPOST_TEST_PYTHON may name a Python that has other versions of the dependencies.
 func TestPythonPackage(t *testing.T) {
 	tier.Long(t, tier.Clients)
 	t.Parallel()
 	testkit.NeedTool(t, "chromium")
 	testkit.DependOn(t, root, "clients/python", "docs", "test/compat/testdata")
-	pytest := pythonExample("pytest", "-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", filepath.Join(root, "clients/python/tests")).prepare(t)
+	suite := pythonExample("pytest", "-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", filepath.Join(root, "clients/python/tests"))
+	if python := os.Getenv("WALPOST_TEST_PYTHON"); python != "" {
+		suite.run[0] = python
+		suite.install = nil
+	}
+	pytest := suite.prepare(t)
 	env := append(pytest.env,
 		"DATABASE_URL="+asURL(t, testkit.Postgres(t, 0).NewDB(t)),
 		"KAFKA_BROKERS="+strings.Join(testkit.Kafka(t).Addr(), ","))

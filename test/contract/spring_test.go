@@ -86,12 +86,16 @@ func runMaven(t *testing.T, dir string, env, classes []string, args ...string) {
 }
 
 // TestSpringStarter runs the starter's own tests. Those that need servers are named *IT, so that a plain "mvn install" omits them.
+// WALPOST_TEST_POM may name a pom.xml with other versions of the dependencies.
 func TestSpringStarter(t *testing.T) {
 	tier.Long(t, tier.Clients)
 	t.Parallel()
 	needJava(t)
 	dir := t.TempDir()
 	must.OK(t, copyExample(filepath.Join(root, "clients/spring"), dir))
+	if pom := os.Getenv("WALPOST_TEST_POM"); pom != "" {
+		must.OK(t, copyExample(filepath.Dir(pom), dir, "pom.xml"))
+	}
 	recordings, err := filepath.Abs(filepath.Join(root, "test/compat/testdata"))
 	must.OK(t, err)
 	env := []string{

@@ -4,7 +4,9 @@ import os
 from collections.abc import Iterator
 from functools import partial
 from types import SimpleNamespace
+from typing import Any
 
+import confluent_kafka
 import django
 import psycopg
 import pytest
@@ -32,6 +34,22 @@ def pytest_configure() -> None:
         WALPOST_KAFKA={"bootstrap.servers": os.environ["KAFKA_BROKERS"]},
     )
     django.setup()
+
+
+@pytest.fixture(autouse=True)
+def group_protocol(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With WALPOST_TEST_GROUP_PROTOCOL=consumer, that is the protocol of each Kafka consumer that names none."""
+
+    class Consumer(confluent_kafka.Consumer):
+        def __init__(self, config: dict[str, Any]) -> None:
+            if "group.protocol" not in config and "partition.assignment.strategy" not in config:
+                brokers_decide = ("heartbeat.interval.ms", "session.timeout.ms")
+                config = {name: value for name, value in config.items() if name not in brokers_decide}
+                config["group.protocol"] = "consumer"
+            super().__init__(config)
+
+    if os.environ.get("WALPOST_TEST_GROUP_PROTOCOL") == "consumer":
+        monkeypatch.setattr(confluent_kafka, "Consumer", Consumer)
 
 
 @pytest.fixture

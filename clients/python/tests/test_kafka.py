@@ -241,7 +241,8 @@ def test_a_locked_or_waiting_partition_blocks_no_other(db: psycopg.Connection) -
 
 def test_a_fenced_consumer_stops(db: psycopg.Connection) -> None:
     topic = create_topic()
-    static = {"group.instance.id": "static", "heartbeat.interval.ms": 200}
+    # The protocol "consumer" would refuse the rival instead.
+    static = {"group.protocol": "classic", "group.instance.id": "static", "heartbeat.interval.ms": 200}
     send(topic, "1")
     with running(create_consumer(topic, **static)) as result:
         wait_until(lambda: result.done() or column(db, "select id from effect"))
