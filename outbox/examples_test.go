@@ -33,7 +33,7 @@ func TestExamples(t *testing.T) {
 		{"BeginWith", ExampleBeginWith}, {"Parse", ExampleParse}, {"Consumer_Process", ExampleConsumer_Process},
 		{"Consumer_ProcessTx", ExampleConsumer_ProcessTx}, {"Consumer_ProcessBatch", ExampleConsumer_ProcessBatch},
 		{"Consumer_Resume", ExampleConsumer_Resume}, {"Consumer_Discard", ExampleConsumer_Discard},
-		{"Consumer_Sweep", ExampleConsumer_Sweep}, {"Consumer_Stats", ExampleConsumer_Stats}, {"Handler_typed", ExampleOn},
+		{"Consumer_Sweep", ExampleConsumer_Sweep}, {"Consumer_Stats", ExampleConsumer_Stats}, {"On", ExampleOn},
 	} {
 		run = append(run, e.name)
 		r, w, err := os.Pipe()
