@@ -35,6 +35,7 @@ func TestObserve(t *testing.T) {
 		{Outcome: outbox.Duplicate},
 		{Outcome: outbox.Duplicate},
 		{Outcome: outbox.Stale},
+		{Outcome: outbox.Ignored},
 		{Outcome: outbox.Parked, Reason: outbox.Failed, Attempts: 5, Err: errors.New("no stock")},
 		{Outcome: outbox.Parked, Reason: outbox.Crash, Attempts: 3},
 		{Outcome: outbox.Parked, Reason: outbox.Gap},
@@ -59,6 +60,7 @@ walpost_consumer_errors_total{consumer="billing"} 1
 walpost_consumer_messages_total{consumer="billing",outcome="applied"} 2
 walpost_consumer_messages_total{consumer="billing",outcome="duplicate"} 2
 walpost_consumer_messages_total{consumer="billing",outcome="held"} 1
+walpost_consumer_messages_total{consumer="billing",outcome="ignored"} 1
 walpost_consumer_messages_total{consumer="billing",outcome="parked"} 3
 walpost_consumer_messages_total{consumer="billing",outcome="stale"} 1
 walpost_consumer_messages_total{consumer="billing",outcome="too_old"} 1
@@ -122,6 +124,7 @@ walpost_consumer_parked{consumer="billing",reason="failed"} 1
 walpost_consumer_parked{consumer="billing",reason="gap"} 2
 walpost_consumer_parked{consumer="billing",reason="held"} 0
 walpost_consumer_parked{consumer="billing",reason="too_old"} 0
+walpost_consumer_parked{consumer="billing",reason="unhandled"} 0
 # HELP walpost_consumer_processed_rows Estimated rows in processed_events, across all consumers.
 # TYPE walpost_consumer_processed_rows gauge
 walpost_consumer_processed_rows{consumer="billing"} 1234

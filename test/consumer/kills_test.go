@@ -25,7 +25,7 @@ const childVariable = "CONSUMER_TEST_CHILD"
 type child struct {
 	Driver, DSN, Topic string
 	Brokers            []string
-	// Failing and Crashing are the aggregates whose handler returns an error or exits.
+	// Failing and Crashing are the aggregates whose handler reports an outage or exits.
 	Failing, Crashing string
 	// Serial turns the workers off.
 	Serial bool
@@ -46,7 +46,7 @@ func serveIfChild(t *testing.T) {
 	openService(t, c.Driver, c.DSN).start(o, func(ctx context.Context, run runFunc, m outbox.Message) error {
 		switch m.AggregateID {
 		case c.Failing:
-			return io.ErrUnexpectedEOF
+			return outbox.Outage(io.ErrUnexpectedEOF)
 		case c.Crashing:
 			os.Exit(3)
 		}

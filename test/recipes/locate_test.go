@@ -52,7 +52,7 @@ func TestLocatingAFailingEvent(t *testing.T) {
 			s.consumer.options.Workers = workers
 			s.consumer.options.Handler = func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
 				if broken.Load() {
-					return errors.New("unknown currency")
+					return outbox.Outage(errors.New("the tax service is down"))
 				}
 				return recordEffect(ctx, tx, m)
 			}

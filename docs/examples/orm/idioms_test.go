@@ -25,6 +25,8 @@ type idiom[DB any] struct {
 	run func(context.Context, DB) error
 	// cause is part of the parked event's error. If it is empty, the handler must give the request's rows.
 	cause string
+	// enclosed makes the request run the function in GORM's Transaction.
+	enclosed bool
 }
 
 const endsTransaction = "a handler must not commit or roll back"
@@ -129,7 +131,8 @@ var gormIdioms = map[string]idiom[*gorm.DB]{
 		err := db.Transaction(func(tx *gorm.DB) error { return tx.Create(&hookedOrder{"refused"}).Error })
 		return errors.Join(expected(err, errUndo), db.Create(&Order{"b"}).Error)
 	}},
-	"a hook that refuses": {run: func(_ context.Context, db *gorm.DB) error {
+	// Within any transaction, GORM leaves out its default one, so nothing undoes a Create whose error is caught.
+	"a hook that refuses": {enclosed: true, run: func(_ context.Context, db *gorm.DB) error {
 		return errors.Join(expected(db.Create(&hookedOrder{"refused"}).Error, errUndo), db.Create(&Order{"b"}).Error)
 	}},
 	"CreateInBatches and OnConflict": {run: func(_ context.Context, db *gorm.DB) error {
@@ -189,7 +192,12 @@ func TestGORMIdioms(t *testing.T) {
 	r, ctx := newRig(t), t.Context()
 	for name, idiom := range gormIdioms {
 		t.Run(name, func(t *testing.T) {
-			requireError(t, idiom.run(ctx, r.gorm.WithContext(ctx)), nil)
+			request := func(db *gorm.DB) error { return idiom.run(ctx, db) }
+			if idiom.enclosed {
+				requireError(t, r.gorm.Transaction(request), nil)
+			} else {
+				requireError(t, request(r.gorm.WithContext(ctx)), nil)
+			}
 			handler := onFirst(func(ctx context.Context, tx *sql.Tx) error {
 				session := r.gorm.WithContext(ctx)
 				session.Statement.ConnPool = tx
