@@ -142,6 +142,7 @@ public class OutboxConsumers implements SmartInitializingSingleton, SmartLifecyc
     }
 
     /** Returns the settings of the application's consumer factory, which include service connections and SSL bundles. */
+    @SuppressWarnings("removal") // Spring Boot 4.0 lacks the successor, KafkaConfigBuilder
     private Map<String, Object> kafkaProperties() {
         ConsumerFactory<?, ?> factory = context.getBeanProvider(ConsumerFactory.class).getIfUnique();
         return factory == null ? context.getBean(KafkaProperties.class).buildConsumerProperties() : factory.getConfigurationProperties();

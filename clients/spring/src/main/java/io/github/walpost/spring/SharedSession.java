@@ -29,7 +29,7 @@ final class SharedSession {
 
     /** Disables the filters that a listener has enabled. It fails if the listener has left anything else in the session, apart from entities. */
     void reset() {
-        Assert.state(!session.getActionQueue().hasBeforeTransactionActions() && countCallbacks() == initialCallbacks,
+        Assert.state(!session.getTransactionCompletionCallbacksImplementor().hasBeforeCompletionCallbacks() && countCallbacks() == initialCallbacks,
                 "Hibernate has work for the commit, as after an optimistic lock mode or with Envers");
         List.copyOf(influencers.getEnabledFilterNames()).stream().filter(name -> !initialFilters.contains(name)).forEach(session::disableFilter);
         Assert.state(readSettings().equals(initialSettings), "A listener has changed a setting of Hibernate's session, such as its flush mode");

@@ -23,6 +23,7 @@ final class TraceContext {
     static Runnable makeCurrent(Map<String, String> fields) {
         TextMapGetter<Map<String, String>> getter = new TextMapGetter<>() {
             @Override
+            @SuppressWarnings("deprecation") // the method is abstract in Spring Boot 4.0's OpenTelemetry
             public Iterable<String> keys(Map<String, String> carrier) {
                 return carrier.keySet();
             }
