@@ -34,8 +34,9 @@ final class StoredTypes implements SmartLifecycle {
 
     @Override
     public synchronized void start() {
-        ScheduledExecutorService started = new ScheduledThreadPoolExecutor(
-                inboxes.size(), new CustomizableThreadFactory("walpost-types-"), new ThreadPoolExecutor.DiscardPolicy());
+        CustomizableThreadFactory threads = new CustomizableThreadFactory("walpost-types-");
+        threads.setDaemon(true); // a job that starts no consumer must still exit
+        ScheduledExecutorService started = new ScheduledThreadPoolExecutor(inboxes.size(), threads, new ThreadPoolExecutor.DiscardPolicy());
         timers = started;
         inboxes.forEach(inbox -> store(inbox, started, Level.WARN));
     }
