@@ -1,4 +1,4 @@
-# Alerts for services that export the metrics of package outboxprom, for Prometheus ("rule_files") or as the spec of a PrometheusRule.
+# Alerts for consumers in Go, Python and Spring, which export the same metrics, for Prometheus ("rule_files") or as the spec of a PrometheusRule.
 # docs/monitoring.md#alerts-for-consumers explains them. "promtool test rules consumer-alerts_test.yaml" runs the tests.
 groups:
   - name: walpost-consumer
@@ -16,7 +16,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Consumer {{ $labels.consumer }} is blocked.
-          description: A handler hangs or keeps failing, or the consumer cannot reach Kafka or its database. Its log names the cause.
+          description: A handler hangs or reports an outage, or the consumer cannot reach Kafka or its database. Its log names the cause.
 
       # A loss is usually found at a start, so the counter's first sample can be above zero.
       - alert: WalpostConsumerLostRecords
@@ -63,3 +63,14 @@ groups:
         annotations:
           summary: Consumer {{ $labels.consumer }} has parked events ({{ $labels.reason }}).
           description: The table parked_events has the events and their errors.
+
+      # Such events are normal during a deploy, and are ignored five minutes after the last instance with their handler has stopped.
+      - alert: WalpostConsumerUnhandledEvents
+        expr: max by (cluster, namespace, job, consumer) (walpost_consumer_parked{reason="unhandled"}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: Consumer {{ $labels.consumer }} has had events that wait for a handler for 15 minutes.
+          description: >-
+            Only some of its instances have a handler for their type. Finish the deploy, or roll it back.
+            The view consumer_failures names the types.

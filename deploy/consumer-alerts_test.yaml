@@ -25,6 +25,8 @@ tests:
       - {series: 'walpost_consumer_messages_total{consumer="restarting", outcome="duplicate"}', values: 0+1x30}
       - {series: 'walpost_consumer_lag_records{consumer="busy"}', values: 5+1x30}
       - {series: 'walpost_consumer_messages_total{consumer="busy", outcome="applied"}', values: 0+9x30}
+      - {series: 'walpost_consumer_lag_records{consumer="ignoring"}', values: 5+1x30}
+      - {series: 'walpost_consumer_messages_total{consumer="ignoring", outcome="ignored"}', values: 0+9x30}
       - {series: 'walpost_consumer_lag_records{consumer="replaying"}', values: 900-9x30}
       - {series: 'walpost_consumer_lag_records{consumer="idle"}', values: 0x30}
     promql_expr_test:
@@ -110,3 +112,20 @@ tests:
         eval_time: 12m
         exp_samples:
           - {labels: '{alertname="WalpostConsumerParkedEvents", consumer="billing"}', value: 1}
+
+  - name: events without a handler are a ticket after 15 minutes, and ignored ones never
+    interval: 1m
+    input_series:
+      - {series: 'walpost_consumer_parked{consumer="stuck", reason="unhandled", instance="a"}', values: 3x30}
+      - {series: 'walpost_consumer_parked{consumer="stuck", reason="unhandled", instance="b"}', values: 3x30}
+      - {series: 'walpost_consumer_parked{consumer="deployed", reason="unhandled"}', values: 3x14 0x15}
+      - {series: 'walpost_consumer_parked{consumer="rolled-back", reason="unhandled"}', values: 3x6 0x23}
+      - {series: 'walpost_consumer_messages_total{consumer="rolled-back", outcome="ignored"}', values: 0x6 3+5x23}
+    promql_expr_test:
+      - expr: count by (alertname, consumer) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: count by (alertname, consumer, severity) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="WalpostConsumerUnhandledEvents", consumer="stuck", severity="ticket"}', value: 1}
