@@ -2,7 +2,6 @@ package contract
 
 import (
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -85,33 +84,5 @@ func TestLoadedAggregate(t *testing.T) {
 				t.Errorf("balance and version, and the events' versions: %q, want %q", got, want)
 			}
 		})
-	}
-}
-
-// TestErrorEndsAConsumer: in Java an Error is no exception, such as that of a class that is not
-// there. It ends the consumer, whose record comes again.
-func TestErrorEndsAConsumer(t *testing.T) {
-	tier.Long(t, tier.Compatible)
-	t.Parallel()
-	e := named(t, "Java JDBC")
-	a := newArena(t, e.prepare(t))
-	a.startWriter(20, 0).must(0)
-	a.relay()
-	classes := t.TempDir()
-	must.OK(t, os.Mkdir(filepath.Join(classes, "example"), 0o755))
-	must.OK(t, os.WriteFile(filepath.Join(classes, "example", "Deposit.class"), []byte("no class"), 0o644))
-	broken := *a
-	broken.example.run = slices.Clone(a.example.run)
-	for i, arg := range broken.example.run {
-		if strings.Contains(arg, "/target/classes:") {
-			broken.example.run[i] = classes + ":" + arg
-		}
-	}
-	consumer := broken.start("consume")
-	if err := consumer.exit(1); err != nil || !strings.Contains(consumer.output(), "ClassFormatError") {
-		t.Fatalf("%v\n%s", err, consumer.output())
-	}
-	if n := a.committed(); n != 0 {
-		t.Errorf("the offsets of %d records are committed, and no effect", n)
 	}
 }

@@ -29,18 +29,18 @@
 //	insert into account_view (id, balance, events) values (id, amount, 1)
 //	on conflict (id) do update set balance = balance + amount, events = events + 1
 //
-// Then the record's offset is committed. After a lost connection or a deadlock, it logs the
-// error and tries the same record again. It logs the events that are skipped (stale) or wait
-// (gap). It parks an event that it cannot apply, and retries the due ones every few seconds.
+// Then the record's offset is committed. It parks an event after two or three failures of any kind.
+// While the database refuses that, it logs the error and tries the same record again. It logs the events
+// that are skipped (stale) or wait (gap), and retries the due ones every few seconds.
 // Every SWEEP_SECONDS (3600 by default, 0 for never) it sweeps the ids older than 30 days.
 // Other types have no effect, and a deposit whose schema version is not 1 fails.
 // An event also fails if its handler catches a statement's error or violates a deferred constraint.
 // It waits for a missing topic without creating it, and skips a tombstone that has no id.
 // At any other record that is not an event, it prints topic, partition and offset, and exits with 1.
 //
-// An example that uses the Python package or the Spring starter also keeps a bookmark. It applies the events again
-// whose effects a restore has lost, unless an operator has set the group's offset. If its group begins after the topic's
-// start, it exits with 1 at its first versioned event. It parks an event after two or three failures of any kind,
-// and waits only if the database refuses that. BATCH (1 by default) is the size of its batches. If METRICS_PORT is set,
+// An example that uses a package, which is Go's outboxkafka, the Python package or the Spring starter, also keeps a bookmark.
+// It applies the events again whose effects a restore has lost, unless an operator has set the group's offset. It leaves an
+// event to the instances that have a handler for its type. If its group begins after the topic's start, it stops
+// at its first versioned event. BATCH (1 by default) is the size of its batches. If METRICS_PORT is set,
 // it serves its metrics there on 127.0.0.1, under /metrics or, with Spring, /actuator/prometheus.
 package contract

@@ -59,6 +59,9 @@ func TestExamplesLoseNoEffect(t *testing.T) {
 			a.checkMissingTopic(consumer)
 			a.checkHiddenFailures(consumer, handler.failing)
 			a.checkTombstone(consumer)
+			if handler.declaresOutage {
+				a.checkDeclaredOutage(consumer)
+			}
 			if e.name == "Spring JDBC" {
 				a.checkACLDenial(consumer)
 				a.checkFencing(consumer)
@@ -125,6 +128,14 @@ func (a *arena) checkTombstone(consumer *process) {
 	a.deliver(consumer, topic.Record{Key: []byte("good")}, deposit("good", 3, oneDeposit))
 	a.requireLines(`select events::text from account_view where id = 'good'`, "3")
 	a.requireLines(`select reason from parked_events where aggregate_id = 'good' and resolved_at is null`)
+}
+
+// checkDeclaredOutage requires that an event is not parked, however often its handler reports an outage.
+func (a *arena) checkDeclaredOutage(consumer *process) {
+	a.exec(`create sequence outage`)
+	a.deliver(consumer, deposit("outage", 1, oneDeposit))
+	a.requireLines(`select events || ' after attempts: ' || last_value from account_view, outage where id = 'outage'`, "1 after attempts: 5")
+	a.requireLines(`select reason from parked_events where aggregate_id = 'outage'`)
 }
 
 // checkACLDenial denies access to the topic until the consumer has noticed. The same process must then continue.

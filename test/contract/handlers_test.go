@@ -18,6 +18,8 @@ type handlerEdit struct {
 	after map[string]string // the code to insert after each text
 	// failing are the accounts for which the handler fails in a way that is particular to its framework.
 	failing []string
+	// declaresOutage is set if the handler reports an outage of a service for the account "outage", until the sequence outage passes 4.
+	declaresOutage bool
 }
 
 // carelessHandlers end each example's handler with "call audit()", and catch that statement's error.
@@ -32,11 +34,11 @@ var carelessHandlers = map[string]handlerEdit{
 		file: "docs/examples/java/src/main/java/example/jdbc/JdbcExample.java",
 		after: map[string]string{"upsert.executeUpdate();": `
 			try { db.createStatement().execute("call audit()"); } catch (SQLException ignored) { }
-			if (event.getString("aggregate_id").equals("error-in-retry")) {
-				if (Thread.currentThread().getName().equals("main")) throw new IllegalStateException();
-				throw new StackOverflowError();
-			}`},
-		failing: []string{"error-in-retry"},
+			if (event.getString("aggregate_id").equals("error")) throw new StackOverflowError();
+			if (event.getString("aggregate_id").equals("outage")
+					&& db.createStatement().executeQuery("select where nextval('outage') <= 4").next()) throw new Inbox.Outage(new Exception());`},
+		failing:        []string{"error"},
+		declaresOutage: true,
 	},
 	"Spring JDBC": {
 		file: springSources + "/template/JdbcTemplateExample.java",
@@ -98,8 +100,11 @@ var carelessHandlers = map[string]handlerEdit{
 		failing: []string{"rollback"},
 	},
 	"Node.js": {
-		file:  "docs/examples/node/example.js",
-		after: map[string]string{".amount],\n  );": `await client.query('call audit()').catch(() => {});`},
+		file: "docs/examples/node/example.js",
+		after: map[string]string{".amount],\n  );": `
+			await client.query('call audit()').catch(() => {});
+			if (event.aggregate_id === 'outage' && (await client.query("select where nextval('outage') <= 4")).rowCount) throw new Outage();`},
+		declaresOutage: true,
 	},
 }
 

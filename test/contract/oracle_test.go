@@ -140,13 +140,11 @@ func (a *arena) killed() error {
 
 var longOutage = flag.Duration("outage", 0, "how long what the effect needs stays away after the first attempts")
 
-// beginOutage lets every effect fail, with a deadlock and a lost connection in turns. A package parks any event
-// whose handler fails, so its database also refuses that until allowParking.
+// beginOutage lets every effect fail, with a deadlock and a lost connection in turns. A consumer parks any event
+// whose handler fails, so the database also refuses that until allowParking.
 func (a *arena) beginOutage() {
-	if usesPackage(a.example.name) {
-		a.exec(`create function refuse() returns trigger language plpgsql as 'begin raise disk_full; end'`)
-		a.exec(`create trigger refuse before insert on parked_events for each row execute function refuse()`)
-	}
+	a.exec(`create function refuse() returns trigger language plpgsql as 'begin raise disk_full; end'`)
+	a.exec(`create trigger refuse before insert on parked_events for each row execute function refuse()`)
 	a.exec(`create sequence attempts`)
 	a.exec(`create or replace function work() returns trigger language plpgsql as $$ begin
 		if nextval('attempts') % 2 = 0 then

@@ -37,6 +37,15 @@ begin
 end $$;
 create trigger fail after insert or update on account_view for each row execute function fail()`
 
+// postponeRetriesSQL replaces the back-off with an hour, so that a test can count an event's attempts.
+const postponeRetriesSQL = `
+create function postpone() returns trigger language plpgsql as $$ begin
+  new.next_attempt_at := now() + interval '1 hour';
+  return new;
+end $$;
+create trigger postpone before insert or update on parked_events for each row
+  when (new.reason = 'failed' and new.next_attempt_at > now() + interval '1 second' and isfinite(new.next_attempt_at)) execute function postpone()`
+
 // TestPackagesHandleFailuresAlike takes each framework through released events, failing handlers, a restore
 // between a failure and its parking, a release without a handler, and a restart with a fix.
 func TestPackagesHandleFailuresAlike(t *testing.T) {
@@ -45,6 +54,7 @@ func TestPackagesHandleFailuresAlike(t *testing.T) {
 	forEachPackage(t, func(t *testing.T, e command) {
 		a := newArena(t, e)
 		a.exec(failuresSQL)
+		a.exec(postponeRetriesSQL)
 		consumer := a.consumeWith()
 		a.checkOneEventInEachTransaction(consumer)
 		a.checkRuleForFailures(consumer)

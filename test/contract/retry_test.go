@@ -7,6 +7,26 @@ import (
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
+// TestLoopsParkAnyFailure requires the packages' rule for failures of the examples that have their own loop.
+func TestLoopsParkAnyFailure(t *testing.T) {
+	tier.Long(t, tier.Compatible)
+	t.Parallel()
+	for _, e := range examples {
+		if usesPackage(e.name) {
+			continue
+		}
+		t.Run(e.name, func(t *testing.T) {
+			t.Parallel()
+			a := newArena(t, e.prepare(t))
+			a.exec(failuresSQL)
+			a.exec(postponeRetriesSQL)
+			consumer := a.consumeWith()
+			a.deliver(consumer, deposit("a", 3, oneDeposit), deposit("a", 2, oneDeposit), deposit("a", 1, oneDeposit), deposit("b", 1, oneDeposit))
+			a.checkRuleForFailures(consumer)
+		})
+	}
+}
+
 // TestExamplesRetryPastATimeout checks that a parked event whose handler always times out does not block the other retries.
 func TestExamplesRetryPastATimeout(t *testing.T) {
 	tier.Long(t, tier.Compatible)

@@ -7,8 +7,6 @@ using Npgsql;
 public static class NpgsqlConsumer
 {
     private static readonly string Name = Environment.GetEnvironmentVariable("CONSUMER")!;
-    // SQLSTATE classes that are not the event's fault, such as a lost connection or a deadlock.
-    private static readonly string[] Outage = ["08", "25", "40", "53", "55", "57", "58"];
     private const string NotAnEvent = "22023";
     // Set from_beginning to false unless this group will read the first event of each aggregate.
     private const string Record = "$2, $3, $4, $5, $6, $7, $8, to_timestamp(nullif($9, -1) / 1000.0), from_beginning => true";
@@ -16,6 +14,15 @@ public static class NpgsqlConsumer
     // COMMIT would roll back the former without an error, and could not trace the latter to its event.
     private const string Probe = "set constraints all immediate; set constraints all deferred";
     private const string Select = "select outcome, event_id, event_type, schema_version, aggregate_id, payload from ";
+
+    /// <summary>What a handler throws when a service that it calls is down. Its record then waits, and is not parked.</summary>
+    public sealed class OutageException(Exception cause) : Exception(cause.Message, cause);
+
+    /// <summary>The failure of one event's handler.</summary>
+    private sealed class HandlerException(Guid id, Exception cause) : Exception(cause.Message, cause)
+    {
+        public Guid Id { get; } = id;
+    }
 
     private sealed record Event(string Outcome, Guid Id, string Type, int SchemaVersion, string Aggregate, byte[]? Payload);
 
@@ -118,54 +125,71 @@ public static class NpgsqlConsumer
         }
     }
 
-    /// <summary>Applies the query's events in one transaction, and reports whether there were any.</summary>
+    /// <summary>
+    /// Applies the query's events, and reports whether there were any. It parks an event at its second failure,
+    /// whatever the error, and throws if the database refuses that.
+    /// </summary>
     private static async Task<bool> ProcessAsync(NpgsqlDataSource db, string query, string park, params object?[] record)
     {
-        await using var connection = await db.OpenConnectionAsync();
-        while (true) // parking rolls back the other events too, so the query runs again
+        // A retry has no record. It backs off at once, even in an outage, or it would block the other retries.
+        var isRetry = record.Length == 0;
+        var failedOnce = new HashSet<Guid>();
+        while (true) // a failure rolls back the other events too, so the query runs again
         {
-            await using var tx = await connection.BeginTransactionAsync();
-            var events = new List<Event>();
-            await using (var command = Command(connection, query, [Name, .. record]))
-            await using (var rows = await command.ExecuteReaderAsync())
-            {
-                while (await rows.ReadAsync())
-                {
-                    events.Add(new Event(rows.GetString(0), rows.GetGuid(1), rows.GetString(2), rows.GetInt32(3), rows.GetString(4), rows[5] as byte[]));
-                }
-            }
-            var inHandler = Guid.Empty;
             try
             {
-                foreach (var e in events)
-                {
-                    inHandler = e.Id;
-                    if (e.Outcome == "apply")
-                    {
-                        await ApplyAsync(connection, e);
-                        await using var probe = Command(connection, Probe);
-                        await probe.ExecuteNonQueryAsync();
-                    }
-                    else if (e.Outcome != "duplicate") Console.Error.WriteLine($"event {e.Id}: {e.Outcome}");
-                }
+                return await AttemptAsync(db, query, record);
             }
-            // A retry has no record. It also backs off after a timeout, or it would block the other retries.
-            catch (Exception error) when (record.Length == 0 || !IsOutage(error))
+            catch (HandlerException failure) when (isRetry || failure.InnerException is not OutageException)
             {
-                await tx.RollbackAsync(); // throws if the connection is lost
-                await using var parking = Command(connection, park, [Name, .. record, inHandler, error.Message.Replace('\0', '\ufffd')]);
+                var why = failure.Message.Replace('\0', '\ufffd');
+                if (!isRetry && failedOnce.Add(failure.Id))
+                {
+                    Console.Error.WriteLine($"event {failure.Id} is tried again: {why}");
+                    continue;
+                }
+                await using var connection = await db.OpenConnectionAsync(); // the handler's connection may be lost
+                await using var parking = Command(connection, park, [Name, .. record, failure.Id, why]);
                 await parking.ExecuteNonQueryAsync();
-                Console.Error.WriteLine($"event {inHandler} is parked: {error.Message}");
-                continue;
+                Console.Error.WriteLine($"event {failure.Id} is parked: {why}");
             }
-            await tx.CommitAsync();
-            return events.Count > 0;
         }
     }
 
-    /// <summary>Reports whether the database failed. 25P02 means that the handler has caught an error.</summary>
-    private static bool IsOutage(Exception error) =>
-        error is PostgresException sql && sql.SqlState != "25P02" && Outage.Contains(sql.SqlState[..2]);
+    /// <summary>Applies the query's events in one transaction, and reports whether there were any.</summary>
+    private static async Task<bool> AttemptAsync(NpgsqlDataSource db, string query, object?[] record)
+    {
+        await using var connection = await db.OpenConnectionAsync(); // closing it rolls back
+        var tx = await connection.BeginTransactionAsync();
+        var events = new List<Event>();
+        await using (var command = Command(connection, query, [Name, .. record]))
+        await using (var rows = await command.ExecuteReaderAsync())
+        {
+            while (await rows.ReadAsync())
+            {
+                events.Add(new Event(rows.GetString(0), rows.GetGuid(1), rows.GetString(2), rows.GetInt32(3), rows.GetString(4), rows[5] as byte[]));
+            }
+        }
+        foreach (var e in events)
+        {
+            if (e.Outcome == "apply")
+            {
+                try
+                {
+                    await ApplyAsync(connection, e);
+                    await using var probe = Command(connection, Probe);
+                    await probe.ExecuteNonQueryAsync();
+                }
+                catch (Exception error)
+                {
+                    throw new HandlerException(e.Id, error);
+                }
+            }
+            else if (e.Outcome != "duplicate") Console.Error.WriteLine($"event {e.Id}: {e.Outcome}");
+        }
+        await tx.CommitAsync();
+        return events.Count > 0;
+    }
 
     /// <summary>The effect, in the transaction that the connection is in.</summary>
     private static async Task ApplyAsync(NpgsqlConnection connection, Event e)

@@ -13,8 +13,9 @@ async function transaction(pool, work) {
   let broken;
   try {
     await client.query('BEGIN');
-    await work(client);
+    const result = await work(client);
     await client.query('COMMIT');
+    return result;
   } catch (error) {
     await client.query('ROLLBACK').catch((e) => { broken = e; });
     throw error;
@@ -64,11 +65,12 @@ const asMessage = `select pg_logical_emit_message(true, 'outbox', jsonb_build_ob
      'event_id', $1::uuid, 'aggregate_type', 'account', 'aggregate_id', $2::text, 'aggregate_version', $3::bigint,
      'event_type', 'Deposited', 'payload', $4::jsonb, 'occurred_at', now())::text)`;
 
-// ---- the consumer: copy this part, and the pool's error listeners below
+// ---- the consumer: copy this part, the function transaction, and the pool's error listeners below
+
+// Outage is what a handler throws when a service that it calls is down. Its record then waits, and is not parked.
+class Outage extends Error {}
 
 const name = process.env.CONSUMER;
-// SQLSTATEs that are not the event's fault, such as a deadlock. 25P02 means that the handler has caught an error.
-const outage = /^(?!25P02)(08|25|40|53|55|57|58)/;
 const notAnEvent = '22023';
 const text = (value) => String(value).replaceAll('\0', '\ufffd');
 // Set from_beginning to false unless this group will read the first event of each aggregate.
@@ -81,33 +83,37 @@ const retrySQL = ['select * from retry_parked($1)', 'select park_record($1, $2, 
 const probeSQL = 'set constraints all immediate; set constraints all deferred';
 
 // processEvents applies the query's events in one transaction, and reports whether there were any.
+// It parks an event at its second failure, whatever the error. It throws if the database refuses that.
 async function processEvents(pool, [query, park], record = []) {
-  for (;;) { // parking rolls back the other events too, so the query runs again
-    const client = await pool.connect();
+  const failedOnce = new Set();
+  for (;;) { // a failure rolls back the other events too, so the query runs again
     let inHandler;
     try {
-      await client.query('BEGIN');
-      const { rows } = await client.query(query, [name, ...record]);
-      for (const event of rows) {
-        inHandler = event.event_id;
-        if (event.outcome === 'apply') {
-          await apply(client, event);
-          await client.query(probeSQL);
-        } else if (event.outcome !== 'duplicate') {
-          console.warn(`event ${event.event_id}: ${event.outcome}`);
+      return await transaction(pool, async (client) => {
+        const { rows } = await client.query(query, [name, ...record]);
+        for (const event of rows) {
+          if (event.outcome === 'apply') {
+            inHandler = event.event_id;
+            await apply(client, event);
+            await client.query(probeSQL);
+            inHandler = undefined;
+          } else if (event.outcome !== 'duplicate') {
+            console.warn(`event ${event.event_id}: ${event.outcome}`);
+          }
         }
-      }
-      inHandler = undefined;
-      await client.query('COMMIT');
-      return rows.length > 0;
+        return rows.length > 0;
+      });
     } catch (error) {
-      await client.query('ROLLBACK'); // throws if the connection is lost
-      // A retry has no record. It also backs off after a timeout, or it would block the other retries.
-      if (!inHandler || (record.length > 0 && error instanceof pg.DatabaseError && outage.test(error.code))) throw error;
-      await client.query(park, [name, ...record, inHandler, text(error)]);
+      // A retry has no record. It backs off at once, even in an outage, or it would block the other retries.
+      const isRetry = record.length === 0;
+      if (!inHandler || (!isRetry && error instanceof Outage)) throw error;
+      if (!isRetry && !failedOnce.has(inHandler)) {
+        failedOnce.add(inHandler);
+        console.warn(`event ${inHandler} is tried again: ${error}`);
+        continue;
+      }
+      await pool.query(park, [name, ...record, inHandler, text(error)]);
       console.error(`event ${inHandler} is parked: ${error}`);
-    } finally {
-      client.release();
     }
   }
 }
