@@ -42,7 +42,7 @@ func BuildIn(ctx context.Context, dir, pkg string) (string, error) {
 
 // BaselineCommit is the commit whose documented behavior this checkout must keep. The upgrade tests, the benchmark
 // and the rollout test compare with it.
-const BaselineCommit = "49fb9bb5"
+const BaselineCommit = "d9273a200"
 
 // ExtractCommit writes the files of one of this repository's commits into a folder, whose path must be absolute.
 func ExtractCommit(ctx context.Context, dir, commit string) error {

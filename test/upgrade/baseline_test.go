@@ -49,7 +49,7 @@ func buildIn(t *testing.T, source, name string) string {
 // versionChange has the binaries that run one after the other.
 type versionChange struct{ first, second string }
 
-// versionChanges returns the upgrade from the baseline, by the name of a subtest. There is no way back to its tables.
+// versionChanges returns the upgrade from the baseline, by the name of a subtest.
 func versionChanges(t *testing.T) map[string]versionChange {
 	t.Helper()
 	baseline := baselineWalpost(t)

@@ -52,7 +52,7 @@ func TestConsumerCatalogAfterMigrate(t *testing.T) {
 	if len(queryTexts(t, fresh, retiredFunctionsSQL)) > 0 {
 		t.Errorf("a new installation has one of %s", retiredFunctions)
 	}
-	for _, format := range []string{"1", "8", "10", "11", "12", "13", "14"} {
+	for _, format := range []string{"1", "8", "10", "11", "12", "13", "14", "15"} {
 		for name, change := range map[string]string{"recorded": "", "unrecorded": "drop table walpost.outbox_schema"} {
 			t.Run(format+"/"+name, func(t *testing.T) {
 				dsn := testkit.Postgres(t, 0).NewDB(t)

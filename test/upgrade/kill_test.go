@@ -1,17 +1,14 @@
 package upgrade
 
 import (
-	"strings"
 	"syscall"
 	"testing"
 
-	"github.com/walpost/walpost/internal/testkit"
-	"github.com/walpost/walpost/internal/testkit/runner"
 	"github.com/walpost/walpost/internal/testkit/tier"
 )
 
-// TestStepOfTheUpgrade takes the manual's step after a clean stop and after a kill. Beside the running baseline, init
-// changes nothing.
+// TestStepOfTheUpgrade runs init beside the baseline's relay, replaces that relay after a clean stop or a kill, and
+// rolls back. Both builds have the same version of the relay's tables.
 func TestStepOfTheUpgrade(t *testing.T) {
 	tier.Long(t, tier.Upgrade)
 	t.Parallel()
@@ -24,10 +21,7 @@ func TestStepOfTheUpgrade(t *testing.T) {
 			s.write(1, 10)
 			s.awaitCheckpoint(r)
 
-			refused, _ := runner.Command(testkit.Context(t), current, s.env(s.owner), "init") // the result has the exit code
-			if refused.Code != 1 || !strings.Contains(refused.Stderr, "walpost/"+s.name+"/") || !s.holds("recent is not null from walpost.checkpoint") {
-				t.Errorf("init beside the baseline: %+v", refused)
-			}
+			s.must(current, s.owner, "init")
 			if killed {
 				s.killInFlight(r, 11, 20, s.write)
 			} else {
@@ -36,9 +30,13 @@ func TestStepOfTheUpgrade(t *testing.T) {
 			}
 			s.awaitStopped()
 			s.write(21, 30)
-			s.must(current, s.owner, "init")
-			s.awaitHealthy(s.start(current))
-			wantOnceInOrder(t, "Kafka", s.inKafka(), 30)
+			r = s.start(current)
+			s.awaitHealthy(r)
+
+			s.killInFlight(r, 31, 40, s.write)
+			s.write(41, 50)
+			s.awaitHealthy(s.start(baseline))
+			wantOnceInOrder(t, "Kafka", s.inKafka(), 50)
 			if !s.holds("count(*) = 0 from walpost.gap") {
 				t.Error("the upgrade has opened a gap")
 			}

@@ -30,6 +30,8 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 // storedFormat is a dump of an installation: testdata/COMMIT.sql has its database, and COMMIT.jsonl its topic.
 type storedFormat struct {
 	commit string
+	// current is set if the relay's tables have this version's format.
+	current bool
 }
 
 // storedFormats has a dump for each format of the relay's tables and of the library's.
@@ -41,7 +43,11 @@ var storedFormats = []storedFormat{
 	{commit: "443e8586"}, // relay 3, library 12
 	{commit: "7e85a114"}, // relay 3, library 13
 	{commit: "49fb9bb5"}, // relay 4, library 14
+	baselineFormat,
 }
+
+// baselineFormat has the relay's format 5 and the library's format 15.
+var baselineFormat = storedFormat{commit: "d9273a200", current: true}
 
 // When the old relay is killed, the events up to these numbers are:
 const (
@@ -62,10 +68,10 @@ func TestFromDumps(t *testing.T) {
 			fromDump := func(t *testing.T, least bool) {
 				s := newSite(t, least)
 				s.restore(old)
-				s.carryOn(least)
+				s.carryOn(old, least)
 			}
 			t.Run("least_privileges", func(t *testing.T) { fromDump(t, true) })
-			if old == storedFormats[0] || old.commit == testkit.BaselineCommit { // the role decides who upgrades the tables
+			if old == storedFormats[0] || old.commit == "49fb9bb5" { // the role decides who upgrades the tables
 				t.Run("superuser", func(t *testing.T) { fromDump(t, false) })
 			}
 		})
@@ -85,7 +91,7 @@ func TestFromBinaries(t *testing.T) {
 				s.dump()
 			}
 			s.awaitStopped()
-			s.carryOn(least)
+			s.carryOn(baselineFormat, least)
 		})
 	}
 }
@@ -94,7 +100,7 @@ func TestFromBinaries(t *testing.T) {
 // up the checkpoint once init has run.
 func TestRelayBeforeInit(t *testing.T) {
 	t.Parallel()
-	for _, old := range []storedFormat{storedFormats[0], {commit: testkit.BaselineCommit}} {
+	for _, old := range []storedFormat{storedFormats[0], {commit: "49fb9bb5"}} {
 		t.Run(old.commit, func(t *testing.T) {
 			s := newSite(t, true)
 			s.restore(old)
@@ -137,11 +143,13 @@ func (s *site) awaitHealthy(r *relaytest.Relay) {
 
 // carryOn continues with the relay and the library of this checkout. Only a relay that may not
 // alter outdated tables needs a step by hand.
-func (s *site) carryOn(least bool) {
+func (s *site) carryOn(old storedFormat, least bool) {
 	t, ctx := s.t, s.t.Context()
-	s.wantOutdated()
-	if least {
-		s.must(today(t), s.owner, "init")
+	if !old.current {
+		s.wantOutdated()
+		if least {
+			s.must(today(t), s.owner, "init")
+		}
 	}
 	_, err := outbox.Migrate(ctx, testkit.Connect(t, s.owner), outbox.MigrateOptions{})
 	must.OK(t, err)
