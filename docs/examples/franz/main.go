@@ -61,8 +61,9 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("SWEEP_SECONDS: %w", err)
 	}
+	handlers := newHandlers()
 	// Set FirstVersion to outbox.FirstAny unless this group will read the first event of each order.
-	settings := outbox.ConsumerOptions{Name: "history"}
+	settings := outbox.ConsumerOptions{Name: "history", Handlers: handlers, HandlerTimeout: handlerTimeout}
 	if sweepEvery > 0 { // a rebuild needs both sweep and floor off
 		settings.Floor = keep - time.Hour
 	}
@@ -75,7 +76,7 @@ func run(ctx context.Context) error {
 		group:    "history",
 		topics:   []string{"outbox.event.order"},
 		consumer: consumer,
-		handler:  note,
+		handler:  handlers.Handle,
 		log:      slog.Default(),
 	})
 	if err != nil {
@@ -101,18 +102,17 @@ func sweep(ctx context.Context, consumer *outbox.Consumer, interval time.Duratio
 	}
 }
 
-// note is the effect of one event. An event is parked if PostgreSQL refuses its data, or the error is outbox.Permanent.
-func note(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
-	switch m.Type {
-	case "OrderPlaced", "OrderPaid", "OrderMoved":
-	case "": // ignoring it would drop every event of a producer that sends no type
-		return outbox.Permanent(errors.New("the record has no event type header"))
-	default:
-		return nil // other types only advance the aggregate's version
+// newHandlers returns the handlers by type. Other types only advance their aggregate's version.
+func newHandlers() *outbox.Handlers[pgx.Tx] {
+	var handlers outbox.Handlers[pgx.Tx]
+	for _, eventType := range []string{"OrderPlaced", "OrderPaid", "OrderMoved"} {
+		outbox.On(&handlers, eventType, note)
 	}
-	if m.SchemaVersion != 1 { // the event is parked until a release knows its version
-		return outbox.Permanent(fmt.Errorf("unknown schema version %d of %s", m.SchemaVersion, m.Type))
-	}
+	return &handlers
+}
+
+// note adds an event to its order's history. It needs no payload.
+func note(ctx context.Context, tx pgx.Tx, m outbox.Message, _ struct{}) error {
 	_, err := tx.Exec(ctx, `insert into history (event_id, order_id, version, what) values ($1::uuid, $2, $3, $4)`,
 		m.ID.String(), m.AggregateID, m.Version, m.Type)
 	return err

@@ -21,10 +21,12 @@ const (
 	rebalanceTimeout = time.Minute
 	// patience is how long one event may take, also when the process is stopped.
 	patience = 20 * time.Second
+	// handlerTimeout ends an attempt early enough for its event to be parked within patience.
+	handlerTimeout = 5 * time.Second
 	// pause is how long a partition rests whose event could not be dealt with.
 	pause = time.Second
 	// retryEvery is how often to look for parked events whose time has come.
-	retryEvery = 10 * time.Second
+	retryEvery = 5 * time.Second
 )
 
 // options of a worker.

@@ -49,12 +49,13 @@ type job struct {
 }
 
 func (j job) worker(pool *pgxpool.Pool, log *slog.Logger) (*worker, error) {
-	consumer, err := outbox.NewConsumer(pool, outbox.ConsumerOptions{Name: j.Group})
+	handlers := newHandlers()
+	consumer, err := outbox.NewConsumer(pool, outbox.ConsumerOptions{Name: j.Group, Handlers: handlers})
 	if err != nil {
 		return nil, err
 	}
 	return newWorker(options{
-		brokers: j.Brokers, group: j.Group, topics: []string{j.Topic}, consumer: consumer, handler: note, log: log,
+		brokers: j.Brokers, group: j.Group, topics: []string{j.Topic}, consumer: consumer, handler: handlers.Handle, log: log,
 		kafka: []kgo.Opt{kgo.SessionTimeout(6 * time.Second), kgo.HeartbeatInterval(500 * time.Millisecond)},
 	})
 }
@@ -269,9 +270,9 @@ func TestOneRecordBlocksItsPartitionAlone(t *testing.T) {
 	r.need(err)
 	w.handler = func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
 		if m.AggregateID == "failing" {
-			return errors.New("the ledger is down")
+			return outbox.Outage(errors.New("the ledger is down"))
 		}
-		return note(ctx, tx, m)
+		return note(ctx, tx, m, struct{}{})
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1) // one value, by run

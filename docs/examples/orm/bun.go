@@ -18,9 +18,9 @@ func placeWithBun(ctx context.Context, db *bun.DB, w *outbox.Writer, id string) 
 	})
 }
 
-func handleWithBun(db *bun.DB) outbox.SQLHandler {
-	return func(ctx context.Context, tx *sql.Tx, m outbox.Message) error {
-		_, err := db.NewInsert().Conn(tx).Model(&Order{m.AggregateID}).Exec(ctx)
+func handleWithBun(handlers *outbox.Handlers[*sql.Tx], db *bun.DB) {
+	outbox.On(handlers, "Placed", func(ctx context.Context, tx *sql.Tx, _ outbox.Message, order Order) error {
+		_, err := db.NewInsert().Conn(tx).Model(&order).Exec(ctx)
 		return err
-	}
+	})
 }

@@ -26,10 +26,12 @@ func placeWithEnt(ctx context.Context, client *ent.Client, w *outbox.Writer, id 
 	return tx.Commit()
 }
 
-func handleWithEnt(ctx context.Context, tx *sql.Tx, m outbox.Message) error {
-	driver := entsql.NewDriver(dialect.Postgres, entsql.Conn{ExecQuerier: tx})
-	client := ent.NewClient(ent.Driver(joined{driver}))
-	return client.Order.Create().SetID(m.AggregateID).Exec(ctx)
+func handleWithEnt(handlers *outbox.Handlers[*sql.Tx]) {
+	outbox.On(handlers, "Placed", func(ctx context.Context, tx *sql.Tx, _ outbox.Message, order Order) error {
+		driver := entsql.NewDriver(dialect.Postgres, entsql.Conn{ExecQuerier: tx})
+		client := ent.NewClient(ent.Driver(joined{driver}))
+		return client.Order.Create().SetID(order.ID).Exec(ctx)
+	})
 }
 
 // joined keeps ent from beginning a transaction of its own, as it does for updates and edges.

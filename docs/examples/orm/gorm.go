@@ -18,10 +18,10 @@ func placeWithGORM(ctx context.Context, db *gorm.DB, w *outbox.Writer, id string
 	})
 }
 
-func handleWithGORM(db *gorm.DB) outbox.SQLHandler {
-	return func(ctx context.Context, tx *sql.Tx, m outbox.Message) error {
+func handleWithGORM(handlers *outbox.Handlers[*sql.Tx], db *gorm.DB) {
+	outbox.On(handlers, "Placed", func(ctx context.Context, tx *sql.Tx, _ outbox.Message, order Order) error {
 		session := db.WithContext(ctx)
 		session.Statement.ConnPool = tx
-		return session.Create(&Order{m.AggregateID}).Error
-	}
+		return session.Create(&order).Error
+	})
 }

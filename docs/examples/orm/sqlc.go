@@ -23,6 +23,8 @@ func placeWithSqlc(ctx context.Context, db *sql.DB, w *outbox.Writer, id string)
 	return tx.Commit()
 }
 
-func handleWithSqlc(ctx context.Context, tx *sql.Tx, m outbox.Message) error {
-	return queries.New(tx).CreateOrder(ctx, m.AggregateID)
+func handleWithSqlc(handlers *outbox.Handlers[*sql.Tx]) {
+	outbox.On(handlers, "Placed", func(ctx context.Context, tx *sql.Tx, _ outbox.Message, order Order) error {
+		return queries.New(tx).CreateOrder(ctx, order.ID)
+	})
 }

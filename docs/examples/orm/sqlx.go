@@ -24,13 +24,13 @@ func placeWithSqlx(ctx context.Context, db *sqlx.DB, w *outbox.Writer, id string
 	return tx.Commit()
 }
 
-func handleWithSqlx(db *sqlx.DB) outbox.SQLHandler {
-	return func(ctx context.Context, tx *sql.Tx, m outbox.Message) error {
-		query, args, err := db.BindNamed("insert into orders (id) values (:id)", Order{m.AggregateID})
+func handleWithSqlx(handlers *outbox.Handlers[*sql.Tx], db *sqlx.DB) {
+	outbox.On(handlers, "Placed", func(ctx context.Context, tx *sql.Tx, _ outbox.Message, order Order) error {
+		query, args, err := db.BindNamed("insert into orders (id) values (:id)", order)
 		if err != nil {
 			return err
 		}
 		_, err = tx.ExecContext(ctx, query, args...)
 		return err
-	}
+	})
 }

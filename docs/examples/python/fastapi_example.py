@@ -80,7 +80,7 @@ view = Consumer(
 
 
 # A record without a type counts as a deposit, the bank's only event.
-@view.on("Deposited", "", payload=Deposited)
+@view.on("Deposited", "")
 async def update_view(event: Event[Deposited], session: AsyncSession) -> None:
     row = await session.get(AccountView, event.aggregate_id) or AccountView(id=event.aggregate_id, balance=0, events=0)
     row.balance += event.payload.amount

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -38,7 +37,10 @@ func consume(ctx context.Context, broken mistake) error {
 	if err != nil {
 		return fmt.Errorf("SWEEP_SECONDS: %w", err)
 	}
-	settings := outbox.ConsumerOptions{Name: os.Getenv("CONSUMER")}
+	var handlers outbox.Handlers[pgx.Tx]
+	outbox.On(&handlers, "Deposited", updateView)
+	outbox.On(&handlers, "", updateView) // a record without a type counts as a deposit, the bank's only event
+	settings := outbox.ConsumerOptions{Name: os.Getenv("CONSUMER"), Handlers: &handlers}
 	if sweepEvery > 0 { // a rebuild needs both sweep and floor off
 		settings.Floor = keep - time.Hour
 	}
@@ -50,7 +52,10 @@ func consume(ctx context.Context, broken mistake) error {
 	if err != nil {
 		return err
 	}
-	go maintain(ctx, consumer, sweepEvery)
+	if err := consumer.Join(ctx, os.Getenv("CONSUMER")); err != nil {
+		return err
+	}
+	go maintain(ctx, consumer, handlers.Handle, sweepEvery)
 	client, err := kgo.NewClient(
 		kgo.SeedBrokers(strings.Split(os.Getenv("KAFKA_BROKERS"), ",")...),
 		kgo.ConsumerGroup(os.Getenv("CONSUMER")),
@@ -80,7 +85,7 @@ func consume(ctx context.Context, broken mistake) error {
 				}
 			}
 			for {
-				err := process(ctx, pool, consumer, record, broken)
+				err := process(ctx, pool, consumer, handlers.Handle, record, broken)
 				if ctx.Err() != nil {
 					return nil
 				}
@@ -101,7 +106,7 @@ func consume(ctx context.Context, broken mistake) error {
 }
 
 // maintain retries parked events and sweeps, until ctx ends. An interval of 0 turns the sweep off.
-func maintain(ctx context.Context, consumer *outbox.Consumer, sweepEvery time.Duration) {
+func maintain(ctx context.Context, consumer *outbox.Consumer, apply outbox.Handler, sweepEvery time.Duration) {
 	retries := time.Tick(5 * time.Second)
 	sweeps := time.Tick(sweepEvery)
 	for {
@@ -120,7 +125,7 @@ func maintain(ctx context.Context, consumer *outbox.Consumer, sweepEvery time.Du
 	}
 }
 
-func process(ctx context.Context, pool *pgxpool.Pool, consumer *outbox.Consumer, record *kgo.Record, broken mistake) error {
+func process(ctx context.Context, pool *pgxpool.Pool, consumer *outbox.Consumer, apply outbox.Handler, record *kgo.Record, broken mistake) error {
 	if isTombstone(record) {
 		return nil
 	}
@@ -162,19 +167,11 @@ func headers(record *kgo.Record) iter.Seq2[string, []byte] {
 	}
 }
 
-// apply is the effect of an event.
-func apply(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
-	// A record without a type header counts as a deposit, the bank's only event. If your writer has several types, return a Permanent error instead.
-	if m.Type != "Deposited" && m.Type != "" {
-		return nil
-	}
-	if m.SchemaVersion != 1 { // the event is parked until a release knows its version
-		return outbox.Permanent(fmt.Errorf("unknown schema version %d of %s", m.SchemaVersion, m.Type))
-	}
-	var deposited struct{ Amount int64 }
-	if err := json.Unmarshal(m.Value, &deposited); err != nil {
-		return outbox.Permanent(err)
-	}
+// depositPayload is the payload of the event Deposited.
+type depositPayload struct{ Amount int64 }
+
+// updateView is the effect of a deposit.
+func updateView(ctx context.Context, tx pgx.Tx, m outbox.Message, deposited depositPayload) error {
 	_, err := tx.Exec(ctx, `insert into account_view as v (id, balance, events) values ($1, $2, 1)
 		on conflict (id) do update set balance = v.balance + excluded.balance, events = v.events + 1`, m.AggregateID, deposited.Amount)
 	return err

@@ -6,7 +6,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -88,13 +87,16 @@ func consume(ctx context.Context, pool *pgxpool.Pool) error {
 		settings.Floor = keep - time.Hour
 		sweep = outbox.SweepPolicy{Processed: keep, Resolved: keep}
 	}
+	var handlers outbox.Handlers[pgx.Tx] // other types are ignored
+	outbox.On(&handlers, "OrderPlaced", bill)
+	outbox.On(&handlers, "OrderPaid", recordPayment)
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	err = outboxkafka.Run(ctx, pool, outboxkafka.Options{
 		Brokers:    strings.Split(os.Getenv("KAFKA_BROKERS"), ","),
 		Group:      "billing",
 		Topics:     []string{"outbox.event.order"},
-		Handler:    bill,
+		Handlers:   &handlers,
 		Consumer:   settings,
 		Sweep:      sweep,
 		SweepEvery: sweepEvery,
@@ -125,28 +127,18 @@ func show(r outbox.Result) {
 	}
 }
 
-// bill is the effect of one event. It shares its transaction with the note that
-// the event has been applied.
-func bill(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
-	var statement string
-	switch m.Type {
-	case "OrderPlaced":
-		statement = `insert into invoices (order_id, amount) values ($1, $2)`
-	case "OrderPaid":
-		statement = `update invoices set paid = paid + $2 where order_id = $1`
-	case "": // ignoring it would drop every event of a producer that sends no type
-		return outbox.Permanent(errors.New("the record has no event type header"))
-	default:
-		return nil // a type that this service has no use for
-	}
-	if m.SchemaVersion != 1 { // the event is parked until a release knows its version
-		return outbox.Permanent(fmt.Errorf("unknown schema version %d of %s", m.SchemaVersion, m.Type))
-	}
-	var order struct{ Amount int64 }
-	if err := json.Unmarshal(m.Value, &order); err != nil {
-		return outbox.Permanent(fmt.Errorf("read the order: %w", err))
-	}
-	_, err := tx.Exec(ctx, statement, m.AggregateID, order.Amount)
+// Order is the payload of both events.
+type Order struct{ Amount int64 }
+
+// bill creates an order's invoice, in the transaction that also records the event as applied.
+func bill(ctx context.Context, tx pgx.Tx, m outbox.Message, order Order) error {
+	_, err := tx.Exec(ctx, `insert into invoices (order_id, amount) values ($1, $2)`, m.AggregateID, order.Amount)
+	return err
+}
+
+// recordPayment adds a payment to its order's invoice.
+func recordPayment(ctx context.Context, tx pgx.Tx, m outbox.Message, order Order) error {
+	_, err := tx.Exec(ctx, `update invoices set paid = paid + $2 where order_id = $1`, m.AggregateID, order.Amount)
 	return err
 }
 
