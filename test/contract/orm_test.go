@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,14 +18,14 @@ import (
 func TestGoLibraries(t *testing.T) {
 	tier.Long(t, tier.Compatible)
 	t.Parallel()
-	testGoExample(t, "docs/examples/orm", "./ent")
+	testGoExample(t, "docs/examples/orm", "-skip="+goIdioms, "./ent")
 }
 
 // TestGoMigrationTools runs the tests of docs/examples/migrations: goose and golang-migrate.
 func TestGoMigrationTools(t *testing.T) {
 	tier.Long(t, tier.Compatible)
 	t.Parallel()
-	testGoExample(t, "docs/examples/migrations")
+	testGoExample(t, "docs/examples/migrations", "-run=.")
 }
 
 // TestSqlcOutputIsCurrent regenerates docs/examples/orm/queries, and compares it with the committed files.
@@ -44,9 +45,9 @@ func TestSqlcOutputIsCurrent(t *testing.T) {
 	startProcess(t, nil, filepath.Join(home, "sqlc"), "diff", "--file", filepath.Join(dir, "sqlc.yaml")).must(0)
 }
 
-// testGoExample tests a copy of a module, after generating the given packages. Such modules are outside the
-// workspace, so that their dependencies raise no version in the others.
-func testGoExample(t *testing.T, module string, generated ...string) {
+// testGoExample runs the tests that a flag selects in a copy of a module, after generating the given packages.
+// Such modules are outside the workspace, so that their dependencies raise no version in the others.
+func testGoExample(t *testing.T, module, selection string, generated ...string) {
 	dsn := asURL(t, testkit.Postgres(t, 0).NewDB(t))
 	library, err := filepath.Abs(filepath.Join(root, "outbox"))
 	must.OK(t, err)
@@ -55,12 +56,12 @@ func testGoExample(t *testing.T, module string, generated ...string) {
 	for _, args := range [][]string{
 		{"mod", "edit", "-replace", "github.com/walpost/walpost/outbox=" + library},
 		append([]string{"generate"}, generated...),
-		{"test", "-count=1", "-vet=off", "."},
+		{"test", "-count=1", "-vet=off", selection, "."},
 	} {
 		cmd := exec.CommandContext(testkit.Context(t), "go", args...)
 		cmd.Dir = dir
 		cmd.Env = append(os.Environ(), "GOWORK=off", "DATABASE_URL="+dsn)
-		if out, err := cmd.CombinedOutput(); err != nil {
+		if out, err := cmd.CombinedOutput(); err != nil || bytes.Contains(out, []byte("no tests to run")) {
 			t.Fatalf("go %v: %v\n%s", args, err, out)
 		}
 	}

@@ -2,7 +2,6 @@ package contract
 
 import (
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,6 +11,7 @@ import (
 
 const (
 	pythonSources      = "docs/examples/python"
+	pythonTests        = root + "/clients/python/tests"
 	pythonRequirements = "clients/python/tests/requirements.txt"
 )
 
@@ -29,14 +29,19 @@ func pythonExample(name string, args ...string) example {
 	}
 }
 
-// TestPythonPackage runs the package's own tests. pytest fails if it finds none.
-// WALPOST_TEST_PYTHON may name a Python that has other versions of the dependencies.
+// TestPythonPackage runs the package's own tests, except those of TestIdioms.
 func TestPythonPackage(t *testing.T) {
 	tier.Long(t, tier.Clients)
 	t.Parallel()
 	testkit.NeedTool(t, "chromium")
+	runPytest(t, "--ignore-glob", "*/"+pythonIdioms, pythonTests)
+}
+
+// runPytest runs tests of the package, and fails if it finds none.
+// WALPOST_TEST_PYTHON may name a Python that has other versions of the dependencies.
+func runPytest(t *testing.T, args ...string) {
 	testkit.DependOn(t, root, "clients/python", "docs", "test/compat/testdata")
-	suite := pythonExample("pytest", "-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", filepath.Join(root, "clients/python/tests"))
+	suite := pythonExample("pytest", append([]string{"-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider"}, args...)...)
 	if python := os.Getenv("WALPOST_TEST_PYTHON"); python != "" {
 		suite.run[0] = python
 		suite.install = nil

@@ -85,11 +85,19 @@ func runMaven(t *testing.T, dir string, env, classes []string, args ...string) {
 	}
 }
 
-// TestSpringStarter runs the starter's own tests. Those that need servers are named *IT, so that a plain "mvn install" omits them.
-// WALPOST_TEST_POM may name a pom.xml with other versions of the dependencies.
+// TestSpringStarter runs the starter's own tests, except that of TestIdioms. Those that need servers are named *IT,
+// so that a plain "mvn install" omits them.
 func TestSpringStarter(t *testing.T) {
 	tier.Long(t, tier.Clients)
 	t.Parallel()
+	runStarterTests(t, "*Test,*IT,!"+springIdioms,
+		"BatchIT", "BookmarkIT", "DeployIT", "EntityIT", "EventTest", "FailureIT", "InterceptorIT", "KafkaIT", "ListenerIT",
+		"MigrationIT", "OperationsIT", "OutboxIT", "PayloadIT", "RoundTripIT", "SliceIT", "TracingIT")
+}
+
+// runStarterTests runs the starter's tests that match Surefire's pattern, which must include these classes.
+// WALPOST_TEST_POM may name a pom.xml with other versions of the dependencies.
+func runStarterTests(t *testing.T, pattern string, classes ...string) {
 	needJava(t)
 	dir := t.TempDir()
 	must.OK(t, copyExample(filepath.Join(root, "clients/spring"), dir))
@@ -103,9 +111,5 @@ func TestSpringStarter(t *testing.T) {
 		"JDBC_URL=" + jdbcURL(t, testkit.Postgres(t, 0).NewDB(t)),
 		"KAFKA_BROKERS=" + strings.Join(testkit.Kafka(t).Addr(), ","),
 	}
-	classes := []string{
-		"BatchIT", "BookmarkIT", "DeployIT", "EntityIT", "EventTest", "FailureIT", "IdiomsIT", "InterceptorIT", "KafkaIT", "ListenerIT",
-		"MigrationIT", "OperationsIT", "OutboxIT", "PayloadIT", "RoundTripIT", "SliceIT", "TracingIT",
-	}
-	runMaven(t, dir, env, classes, "test", "-Dtest=*Test,*IT")
+	runMaven(t, dir, env, classes, "test", "-Dtest="+pattern)
 }
