@@ -74,8 +74,10 @@ func newArenaOn(t *testing.T, e command, brokers []string, flags ...string) *are
 
 	a.writer = createRole(t, dsn)
 	a.walpost(append([]string{"init", "--grant-writer", a.writer}, flags...)...).must(0)
-	if _, err := outbox.Migrate(t.Context(), a.db, outbox.MigrateOptions{}); err != nil {
-		t.Fatal(err)
+	if e.install != nil {
+		e.install(a)
+	} else {
+		a.migrate()
 	}
 	a.exec(`create table account (id text primary key, balance bigint not null default 0, version bigint not null default 0)`)
 	a.exec(`grant select, update on account to ` + a.writer)
@@ -88,6 +90,12 @@ func newArenaOn(t *testing.T, e command, brokers []string, flags ...string) *are
 	a.exec(`create trigger work before insert or update on account_view for each row execute function work()`)
 	a.exec(`insert into account (id) select 'acct-' || i from generate_series(0, $1 - 1) i`, accounts)
 	return a
+}
+
+// migrate creates or upgrades the consumer's tables.
+func (a *arena) migrate() {
+	_, err := outbox.Migrate(a.t.Context(), a.db, outbox.MigrateOptions{})
+	must.OK(a.t, err)
 }
 
 // createRole creates a role without privileges, whose password is its name.
@@ -146,12 +154,21 @@ func (a *arena) start(args ...string) *process {
 // startWriter starts the example's writer under the production role.
 func (a *arena) startWriter(count, first int) *process {
 	a.t.Helper()
+	restricted := a.as(a.writer)
+	if strings.HasPrefix(a.example.name, "Go ") { // the runner's program only consumes
+		restricted.example = examples[0].prepare(a.t)
+	}
+	return restricted.start("write", strconv.Itoa(count), strconv.Itoa(first))
+}
+
+// as returns a copy of the arena whose examples log in as a role of createRole.
+func (a *arena) as(role string) *arena {
 	u, err := url.Parse(a.url)
 	must.OK(a.t, err)
-	u.User = url.UserPassword(a.writer, a.writer)
+	u.User = url.UserPassword(role, role)
 	restricted := *a
 	restricted.url = u.String()
-	return restricted.start("write", strconv.Itoa(count), strconv.Itoa(first))
+	return &restricted
 }
 
 func (a *arena) exec(sql string, args ...any) {

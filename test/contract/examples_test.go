@@ -25,15 +25,17 @@ type example struct {
 	install [][]string
 	run     []string
 	env     []string
+	// goProgram is the package of an example in Go, which the test builds instead of installing dir.
+	goProgram string
 	// writeOnly is for an example that has no consumer of its own.
 	writeOnly bool
 	// checkout replaces this repository as the source of dir and {root}.
 	checkout string
 }
 
-// usesPackage reports whether the named example uses the Python package or the Spring starter.
+// usesPackage reports whether the named example uses outboxkafka, the Python package or the Spring starter.
 func usesPackage(name string) bool {
-	return strings.HasPrefix(name, "Python") || strings.HasPrefix(name, "Spring")
+	return strings.HasPrefix(name, "Go ") || strings.HasPrefix(name, "Python") || strings.HasPrefix(name, "Spring")
 }
 
 // batched returns the example with batches of up to 100 records.
@@ -54,15 +56,23 @@ func forEachPackage(t *testing.T, check func(*testing.T, command)) {
 	}
 }
 
+// The examples in Go have a hand-written loop, or use package outboxkafka.
+const (
+	goLoop   = "test/contract/goexample"
+	goRunner = "test/contract/testdata/gorunner"
+)
+
 // examples are all that the oracle runs. An installation is renamed when it is
 // complete, so nothing in it may hold its own path: no Python venv, but "pip
 // install --target {home}/packages" and PYTHONPATH={home}/packages.
 var examples = []example{
 	{
-		name:    "Go",
-		needs:   []string{"go"},
-		install: nil, // the test builds test/contract/goexample itself
+		name:      "Go",
+		needs:     []string{"go"},
+		goProgram: goLoop,
 	},
+	{name: "Go pgx", needs: []string{"go"}, goProgram: goRunner, env: []string{"DRIVER=pgx"}},
+	{name: "Go SQL", needs: []string{"go"}, goProgram: goRunner, env: []string{"DRIVER=database/sql"}},
 	{
 		name:    "Java JDBC",
 		needs:   []string{"java", "javac", "mvn"},

@@ -22,13 +22,47 @@ type handlerEdit struct {
 	declaresOutage bool
 }
 
+// carelessPgxCode ends a handler in Go. It also ignores the results of its Commit and Rollback.
+const carelessPgxCode = `
+	_, _ = tx.Exec(ctx, "call audit()")
+	switch m.AggregateID {
+	case "handler-commits":
+		_ = tx.Commit(ctx)
+	case "panic":
+		panic("a bug")
+	case "rollback":
+		_ = tx.Rollback(ctx)
+	case "outage":
+		if _, err := tx.Exec(ctx, "select 1 / (nextval('outage') / 5)"); err != nil {
+			return outbox.Outage(err)
+		}
+	}
+`
+
+// carelessSQLCode is carelessPgxCode for database/sql.
+var carelessSQLCode = strings.NewReplacer("Exec(", "ExecContext(", "(ctx)", "()").Replace(carelessPgxCode)
+
 // carelessHandlers end each example's handler with "call audit()", and catch that statement's error.
 var carelessHandlers = map[string]handlerEdit{
 	"Go": {
-		file: "test/contract/goexample/consume.go",
+		file: goLoop + "/consume.go",
 		after: map[string]string{
-			"m.AggregateID, deposited.Amount)\n": "_, _ = tx.Exec(ctx, `call audit()`)\n",
+			"m.AggregateID, deposited.Amount)\n": carelessPgxCode,
 		},
+		failing:        []string{"handler-commits", "panic", "rollback"},
+		declaresOutage: true,
+	},
+	"Go pgx": {
+		file:           goRunner + "/view.go",
+		after:          map[string]string{"tx.Exec(ctx, upsertSQL, m.AggregateID, deposit.Amount)\n": carelessPgxCode},
+		failing:        []string{"handler-commits", "panic", "rollback"},
+		declaresOutage: true,
+	},
+	"Go SQL": {
+		file:           goRunner + "/view.go",
+		after:          map[string]string{"tx.ExecContext(ctx, upsertSQL, m.AggregateID, deposit.Amount)\n": carelessSQLCode},
+		failing:        []string{"handler-commits", "panic", "rollback"},
+		declaresOutage: true,
 	},
 	"Java JDBC": {
 		file: "docs/examples/java/src/main/java/example/jdbc/JdbcExample.java",

@@ -24,6 +24,8 @@ type command struct {
 	name string
 	run  []string
 	env  []string
+	// install creates the consumer's tables, if they are not to have this version.
+	install func(*arena)
 }
 
 // leftovers of building an example by hand are not part of it.
@@ -36,8 +38,8 @@ func (e example) prepare(t *testing.T) command {
 	for _, name := range e.needs {
 		testkit.NeedTool(t, name)
 	}
-	if e.dir == "" {
-		return command{name: e.name, run: []string{program(t, "test/contract/goexample")}}
+	if e.goProgram != "" {
+		return command{name: e.name, run: []string{program(t, e.goProgram)}, env: e.env}
 	}
 	cache, err := fetch.Open(proc.Self(), t.Logf)
 	must.OK(t, err)

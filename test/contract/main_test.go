@@ -17,6 +17,6 @@ func TestMain(m *testing.M) {
 // have it, and returns the path of the result.
 func program(t *testing.T, pkg string) string {
 	t.Helper()
-	testkit.DependOn(t, root, "outbox", "test/contract/goexample", "docs/examples", "clients")
+	testkit.DependOn(t, root, "outbox", goLoop, goRunner, "docs/examples", "clients")
 	return testkit.Program(t, pkg, testkit.RaceFlag()...)
 }
