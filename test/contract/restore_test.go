@@ -57,7 +57,8 @@ func TestRestoreRecipe(t *testing.T) {
 func (a *arena) backUpConsumer() (restore func()) {
 	tables := []string{"account_view", "processed_events", "consumer_positions", "parked_events", "consumer_starts"}
 	a.exec(`create schema backup`)
-	var script string // one transaction, because a consumer may be running
+	// It is one transaction, because a consumer may be running. Like a real restore, it gives the bookmarks' table a new file.
+	script := `truncate consumer_starts;`
 	for _, table := range tables {
 		a.exec(fmt.Sprintf(`create table backup.%[1]s as table %[1]s`, table))
 		script += fmt.Sprintf(`delete from %[1]s; insert into %[1]s overriding system value table backup.%[1]s;`, table)
