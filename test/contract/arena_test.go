@@ -155,7 +155,7 @@ func (a *arena) start(args ...string) *process {
 func (a *arena) startWriter(count, first int) *process {
 	a.t.Helper()
 	restricted := a.as(a.writer)
-	if strings.HasPrefix(a.example.name, "Go ") { // the runner's program only consumes
+	if usesRunner(a.example.name) { // the runner's program only consumes
 		restricted.example = examples[0].prepare(a.t)
 	}
 	return restricted.start("write", strconv.Itoa(count), strconv.Itoa(first))

@@ -35,8 +35,11 @@ type example struct {
 
 // usesPackage reports whether the named example uses outboxkafka, the Python package or the Spring starter.
 func usesPackage(name string) bool {
-	return strings.HasPrefix(name, "Go ") || strings.HasPrefix(name, "Python") || strings.HasPrefix(name, "Spring")
+	return usesRunner(name) || strings.HasPrefix(name, "Python") || strings.HasPrefix(name, "Spring")
 }
+
+// usesRunner reports whether the named example uses outboxkafka.
+func usesRunner(name string) bool { return strings.HasPrefix(name, "Go ") }
 
 // batched returns the example with batches of up to 100 records.
 func (c command) batched() command {

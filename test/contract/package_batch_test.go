@@ -29,7 +29,7 @@ func TestPackagesWithBatches(t *testing.T) {
 
 // checkKilledBatches kills the consumer twice in a backlog that has duplicates, and one event that fails.
 func (a *arena) checkKilledBatches() {
-	const versions, failing = 100, 90
+	const versions, failing, beforeKill = 100, 90, 20
 	a.exec(failuresSQL)
 	a.exec(fmt.Sprintf(`alter table account_view add constraint bug check (id <> 'acct-0' or events < %d)`, failing))
 	a.exec(`update account set version = $1, balance = $1`, versions)
@@ -46,7 +46,7 @@ func (a *arena) checkKilledBatches() {
 	for range 2 {
 		consumer := a.consumeWith()
 		before := a.effects()
-		must.OK(a.t, consumer.await("it applies events", func() bool { return a.effects() > before+20 }))
+		must.OK(a.t, consumer.await("it applies events", func() bool { return a.effects() > before+beforeKill }))
 		consumer.kill()
 		a.evict()
 	}
@@ -54,7 +54,11 @@ func (a *arena) checkKilledBatches() {
 	must.OK(a.t, consumer.await("all offsets are committed", a.allCommitted))
 	a.requireLines(failedSQL, "acct-0")
 	a.requireLines(`select id || ' ' || events from account_view where events <> 100`, fmt.Sprint("acct-0 ", failing-1))
-	if shared := a.number(`select count(*) - count(distinct id) from transactions`); shared < versions*accounts/2 {
+	leastShared := versions * accounts / 2
+	if usesRunner(a.example.name) { // after each kill, its crash guard applies every partition's interrupted batch one by one
+		leastShared = beforeKill
+	}
+	if shared := a.number(`select count(*) - count(distinct id) from transactions`); shared < leastShared {
 		a.t.Errorf("only %d events have shared a transaction with an earlier one", shared)
 	}
 
