@@ -239,6 +239,19 @@ def test_a_locked_or_waiting_partition_blocks_no_other(db: psycopg.Connection) -
             wait_until(lambda: read_metric("blocked_seconds", topic) < 1)
 
 
+def test_a_rebalance_commits_the_finished_records(db: psycopg.Connection, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("walpost._reader._COMMIT_INTERVAL", 3600)
+    topic = create_topic()
+    send(topic, "1")
+    kafka = {"group.protocol": "classic", "heartbeat.interval.ms": 200}
+    with running(create_consumer(topic, **kafka)) as result:
+        wait_until(lambda: result.done() or column(db, "select id from effect"))
+        with closing(confluent_kafka.Consumer({**KAFKA, **kafka, "group.id": topic})) as rival:
+            rival.subscribe([create_topic()])
+            wait_until(lambda: rival.poll(0.1) or rival.assignment())
+            assert rival.committed([confluent_kafka.TopicPartition(topic, 0)], 60)[0].offset == 1
+
+
 def test_a_fenced_consumer_stops(db: psycopg.Connection) -> None:
     topic = create_topic()
     # The protocol "consumer" would refuse the rival instead.

@@ -51,12 +51,20 @@ class Client:
         self._kafka = _connect(settings, {"group.instance.id": f"{instance}-{number}"} if number and instance else {})
         self._settings = settings
         self._stop = stop
+        self._is_in_listener = False
         self._deadline: float | None = None
         self._busy = threading.Lock()  # close must not overtake a commit that was left running
 
     def subscribe(self, on_assign: Listener, on_revoke: Listener, on_lost: Listener) -> None:
         def adapt(listener: Listener) -> Callable[[object, Iterable[TopicPartition]], None]:
-            return lambda _, partitions: listener([(each.topic, each.partition) for each in partitions])
+            def listen(_: object, partitions: Iterable[TopicPartition]) -> None:
+                self._is_in_listener = True
+                try:
+                    listener([(each.topic, each.partition) for each in partitions])
+                finally:
+                    self._is_in_listener = False
+
+            return listen
 
         topics = list(self._settings.topics)
         self._kafka.subscribe(topics, on_assign=adapt(on_assign), on_revoke=adapt(on_revoke), on_lost=adapt(on_lost))
@@ -119,7 +127,7 @@ class Client:
 
     def _call_until_deadline(self, call: Callable[[], object]) -> None:
         """Run a call that has no timeout. Once the consumer stops, leave it to its thread after a few seconds."""
-        if isinstance(threading.current_thread(), _Caller):  # the commit of close's listener
+        if self._is_in_listener:  # the client lets no other thread in until the listener returns
             call()
             return
         result: Future[object] = Future()
@@ -131,17 +139,13 @@ class Client:
             except Exception as error:
                 result.set_exception(error)
 
-        _Caller(target=run, name=f"{self._settings.group}-kafka", daemon=True).start()
+        threading.Thread(target=run, name=f"{self._settings.group}-kafka", daemon=True).start()
         while not wait([result], _POLL_TIMEOUT).done:
             if self._deadline is None and self._stop.is_set():
                 self._deadline = time.monotonic() + _STOP_TIMEOUT
             if self._deadline is not None and time.monotonic() > self._deadline:
                 raise TimeoutError("Kafka does not respond, and the consumer is stopping")
         result.result()
-
-
-class _Caller(threading.Thread):
-    """The thread of one call of Client._call_until_deadline."""
 
 
 class Inspector:

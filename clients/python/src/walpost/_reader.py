@@ -146,6 +146,8 @@ class Reader:
             self._retry()
         if now >= self._gauges_at:
             self._read_gauges()
+        if self._stop.is_set():  # a poll would wait for a commit that the stop has left running
+            return
         if now >= self._poll_at or not self._fetched:
             self._offload(self._fetch)
         if self._fetched and not self._stop.is_set():
@@ -305,6 +307,8 @@ class Reader:
         with self._attempting("open its partitions"):
             if keys:
                 self._offload(self._commit)
+                if self._stop.is_set():
+                    return
                 for key, start in self._offload(self._kafka.fetch_starts, keys).items():
                     self._open_partition(key, *start)
                 self._offload(self._commit)
