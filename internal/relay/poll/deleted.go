@@ -23,6 +23,10 @@ func (s *Stream) watchDeletions(session *scan.Session) {
 	session.OnDeleted = func(loss scan.Loss) {
 		detail := fmt.Sprintf("rows of %s seem to have been deleted before the relay read them: most recently, it found no row for %d of the sequence numbers %d to %d",
 			s.opt.Table, loss.Missing, loss.First, loss.Last)
+		if loss.Restarted {
+			detail = fmt.Sprintf("%s was truncated and its sequence restarted while no relay was reading it: any rows from the sequence number %d on were not read",
+				s.opt.Table, loss.First)
+		}
 		s.opt.NoteGap(continuity.RowsDeleted(pglogrepl.LSN(loss.Position), detail))
 	}
 }

@@ -91,6 +91,7 @@ func TestDeletedRows(t *testing.T) {
 	}
 	run := func(sql string) func(*purged) { return func(p *purged) { testkit.ExecOn(p.t, p.db, sql) } }
 	truncate := run("alter table outbox_events disable trigger user; truncate outbox_events") // an application's own table has no such guard
+	renumber := run("alter table outbox_events disable trigger user; truncate outbox_events restart identity")
 	crash := func(p *purged) { p.session.Abort() }
 	receive := func(p *purged) { p.session.await(p.t) }
 	confirm := func(p *purged) { p.session.Confirm(p.session.await(p.t).position + 1) }
@@ -98,17 +99,19 @@ func TestDeletedRows(t *testing.T) {
 		gaps  int
 		steps []func(*purged)
 	}{
-		"purge while running":    {1, steps(insert(2), purge(all))},
-		"purge during a stop":    {1, steps(stop, insert(2), purge(all), insert(1), start)},
-		"purge after a crash":    {1, steps(crash, insert(2), purge(all), start)},
-		"read but unconfirmed":   {1, steps(insert(2), receive, crash, purge(all), start)},
-		"reported once":          {1, steps(insert(2), purge(all), publish, stop, start)},
-		"truncate while running": {1, steps(insert(2), truncate)},
-		"truncate during a stop": {1, steps(stop, insert(2), truncate, insert(1), start)},
-		"a second truncate":      {1, steps(truncate, publish, stop, insert(2), truncate, start)},
-		"a spared row":           {1, steps(insert(2), spare(2))},
-		"a spared row, stopped":  {1, steps(stop, insert(2), spare(2), insert(1), start)},
-		"a spared row, busy":     {1, steps(insert(2), confirm, confirm, stop, insert(2), spare(4), start)},
+		"purge while running":         {1, steps(insert(2), purge(all))},
+		"purge during a stop":         {1, steps(stop, insert(2), purge(all), insert(1), start)},
+		"purge after a crash":         {1, steps(crash, insert(2), purge(all), start)},
+		"read but unconfirmed":        {1, steps(insert(2), receive, crash, purge(all), start)},
+		"reported once":               {1, steps(insert(2), purge(all), publish, stop, start)},
+		"truncate while running":      {1, steps(insert(2), truncate)},
+		"truncate during a stop":      {1, steps(stop, insert(2), truncate, insert(1), start)},
+		"a second truncate":           {1, steps(truncate, publish, stop, insert(2), truncate, start)},
+		"renumbered during a stop":    {1, steps(stop, insert(2), renumber, insert(1), start, publish, stop, start)},
+		"renumbered, and still empty": {1, steps(stop, insert(2), renumber, start, publish, stop, start, insert(1))},
+		"a spared row":                {1, steps(insert(2), spare(2))},
+		"a spared row, stopped":       {1, steps(stop, insert(2), spare(2), insert(1), start)},
+		"a spared row, busy":          {1, steps(insert(2), confirm, confirm, stop, insert(2), spare(4), start)},
 		"beside an open transaction": {1, steps(func(p *purged) {
 			p.insert(2)
 			tx := p.begin()
@@ -131,6 +134,9 @@ func TestDeletedRows(t *testing.T) {
 		"truncate, then a rollback":      {0, steps(truncate, publish, stop, rollBack, start)},
 		"rollback and a rewrite":         {0, steps(rollBack, run("vacuum full outbox_events"))},
 		"both, after a new numbering":    {0, steps(truncate, run("truncate outbox_events restart identity"), publish, insert(2), publish, rollBack, purge(4))},
+		"renumbered before a stop":       {0, steps(renumber, publish, insert(1), publish, stop, start)},
+		"a rewrite during a stop":        {0, steps(stop, run("vacuum full outbox_events"), insert(1), start)},
+		"the same after a setval":        {0, steps(stop, run("select setval('outbox_events_seq_seq', 4, false)"), run("vacuum full outbox_events"), start)},
 		"late commit": {0, steps(func(p *purged) {
 			tx := p.begin()
 			p.insert(1)

@@ -57,6 +57,14 @@ func (q *Sequence) LastValue(ctx context.Context, conn *pgx.Conn, otherwise int6
 	return last, describe(err)
 }
 
+// LastDrawn is LastValue, but returns zero if the sequence has given no number since it was created or restarted.
+func (q *Sequence) LastDrawn(ctx context.Context, conn *pgx.Conn, unreadable int64) (last int64, err error) {
+	if !q.readable {
+		return unreadable, nil
+	}
+	return q.LastValue(ctx, conn, 0)
+}
+
 // Prepared stands for a prepared transaction in a result of Writers, because it has lost its virtual id.
 const Prepared = "prepared"
 

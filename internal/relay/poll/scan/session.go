@@ -39,6 +39,7 @@ type Session struct {
 type Loss struct {
 	First, Last int64
 	Missing     int64 // the numbers without a row
+	Restarted   bool  // the sequence was restarted, so that Last and Missing are unknown
 	Position    int64 // of the reader when it noticed
 }
 

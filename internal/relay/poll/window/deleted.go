@@ -19,6 +19,8 @@ const (
 	publishedLeftSQL = `select coalesce(min({number}) <= {high}, false) from {table} where {number} >= {row}`
 	unreadSQL        = `select count(*) from {table} where {number} > {base} and {number} <= {last}
    and ({number} > {high} or not pg_visible_in_snapshot(tx, {read}))`
+	// olderLeftSQL reports whether a row from before the stop has a number that the sequence has yet to reach.
+	olderLeftSQL = `select exists (select from {table} where {number} > {last} and pg_visible_in_snapshot(tx, {read}))`
 	// filesSQL returns a number that changes when the table or a partition is truncated or rewritten, but not when a
 	// partition is created. It locks no table.
 	filesSQL = `
@@ -39,6 +41,7 @@ type deletionWatch struct {
 	deleted   int64 // the count of deleted rows that belongs to base
 	files     int64 // the result of filesSQL that belongs to base
 	caughtUp  bool  // the last query found no new row
+	resumed   bool  // base and files are those of an earlier session
 
 	suspect *suspect
 	// The server counts a deletion late. So the numbers up to lateUpTo, which an empty table lacks, stay
@@ -57,6 +60,7 @@ type suspect struct {
 func (d *deletionWatch) resume(tally *cursor.Tally, published int64) {
 	if tally != nil {
 		d.known = true
+		d.resumed = true
 		d.deleted = tally.Deleted
 		d.files = tally.Files
 		d.lastRow = tally.LastRow
@@ -141,9 +145,18 @@ func (r *Reader) checkDeletions(ctx context.Context, conn *pgx.Conn) error {
 	}
 	if !d.known {
 		d.resume(&cursor.Tally{Number: last, Deleted: count.Rows, Files: files}, last)
+		d.resumed = false
 		r.Cursor.Tally.Store(d.tally())
 		return nil
 	}
+	if d.resumed && files != d.files {
+		if restarted, err := r.reportRestart(ctx, conn); err != nil {
+			return err
+		} else if restarted {
+			last = d.base
+		}
+	}
+	d.resumed = false
 	emptied := false
 	if d.suspect == nil && last-d.base > d.seen {
 		var left bool
@@ -172,6 +185,27 @@ func (r *Reader) checkDeletions(ctx context.Context, conn *pgx.Conn) error {
 	d.deleted = count.Rows
 	d.files = files
 	return nil
+}
+
+// reportRestart reports a loss if the table was emptied and its sequence restarted, as by TRUNCATE ... RESTART IDENTITY.
+// The sequence then no longer shows the numbers of unread rows. The table's files must have changed since the last session.
+func (r *Reader) reportRestart(ctx context.Context, conn *pgx.Conn) (restarted bool, err error) {
+	d := &r.deletions
+	last, err := r.table.Sequence.LastDrawn(ctx, conn, d.base)
+	if err != nil || last >= d.base {
+		return false, err
+	}
+	var left bool // the table was only rewritten
+	args := scan.Args{"last": last, "read": r.current.End.Snapshot.SQL()}
+	if err := conn.QueryRow(ctx, r.table.SQL(olderLeftSQL, args)).Scan(&left); err != nil {
+		return false, pg.Describe(err)
+	}
+	if left {
+		return false, nil
+	}
+	r.OnDeleted(scan.Loss{First: d.base + 1, Restarted: true, Position: r.next})
+	d.accountFor(last)
+	return true, nil
 }
 
 // judgeSuspect reports the numbers up to last that have no row. It waits for the transactions that had drawn a number
