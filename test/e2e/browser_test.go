@@ -56,7 +56,15 @@ func inBrowser(t *testing.T, r *relay, name, words string) {
 	})
 }
 
-// refreshesInBrowser serves the relay's page twice, and then fails. The browser must show the second page, as stale.
+// userScript selects the headline, and clicks the first copy button. The body gets the copied text.
+const userScript = `<script nonce="test">
+getSelection().selectAllChildren(document.querySelector("h1"));
+navigator.clipboard.writeText = async text => { document.body.dataset.copied = text; };
+document.querySelector("#added button").click();
+</script></body>`
+
+// refreshesInBrowser serves the relay's page twice, and then fails. The browser must show the second page, as stale,
+// although its user has selected text and copied a command.
 func refreshesInBrowser(t *testing.T, r *relay) {
 	t.Run("refresh in Chromium", func(t *testing.T) {
 		response, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Get("http://" + r.Admin() + "/")
@@ -64,6 +72,10 @@ func refreshesInBrowser(t *testing.T, r *relay) {
 		page, err := io.ReadAll(response.Body)
 		must.OK(t, cmp.Or(err, response.Body.Close()))
 		response.Header.Del("Content-Length")
+		const policy = "Content-Security-Policy"
+		response.Header.Set(policy, strings.Replace(response.Header.Get(policy), "script-src", "script-src 'nonce-test'", 1))
+		page = bytes.Replace(page, []byte("</body>"), []byte(userScript), 1)
+		page = bytes.Replace(page, []byte("</main>"), []byte(`<p id="added" class="hint"><code>walpost <span>--help</span></code></p></main>`), 1)
 		var served atomic.Int32
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 			if request.URL.Path != "/" {
@@ -76,8 +88,11 @@ func refreshesInBrowser(t *testing.T, r *relay) {
 			}
 		}))
 		defer server.Close()
-		if dom := chromium(t, server.URL, "--virtual-time-budget=18000"); !strings.Contains(dom, "answer 2") || !strings.Contains(dom, `<main class="stale">`) {
-			t.Errorf("after %d requests:\n%s", served.Load(), dom)
+		dom := chromium(t, server.URL, "--virtual-time-budget=18000")
+		for _, want := range []string{"answer 2", `<main class="stale">`, `data-copied="walpost --help"`} {
+			if !strings.Contains(dom, want) {
+				t.Errorf("after %d requests, the page lacks %s:\n%s", served.Load(), want, dom)
+			}
 		}
 	})
 }

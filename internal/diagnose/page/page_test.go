@@ -134,3 +134,22 @@ func TestStandbyHasNoRate(t *testing.T) {
 		}
 	}
 }
+
+func TestRatesHaveOneWindow(t *testing.T) {
+	t.Parallel()
+	p := New(&status.Gatherer{}, "v1", nil)
+	s := admin.Status{At: time.Now(), State: string(health.Streaming), Ready: true}
+	s.Slot.Streaming = true
+	p.Record(s)
+	s.At = s.At.Add(sampleInterval)
+	s.Received = 1000
+	s.Published.Events = 1000
+	s.Published.PerSecond = 17 // of the last minute
+	p.Record(s)
+	v := p.newView(&diagnose.Facts{Source: diagnose.SlotSource{}, Slot: &slot.Info{Exists: true, Active: true}, Relay: &s})
+	for _, shown := range []string{v.Verdict.Cause, v.Received, v.Published, v.Charts[0].Now} {
+		if !strings.HasSuffix(shown, words.Rate(200)) {
+			t.Errorf("the page shows %q, want %s", shown, words.Rate(200))
+		}
+	}
+}

@@ -48,18 +48,18 @@ type gap struct {
 }
 
 func (p *Page) newView(f *diagnose.Facts) *view {
+	samples, changes := p.history.read()
+	var received, published string
+	if n := len(samples); f.Relay != nil && f.Relay.Slot.Streaming && n > 0 && !math.IsNaN(samples[n-1].published) {
+		received = words.Rate(samples[n-1].received)
+		published = words.Rate(samples[n-1].published)
+		f = withRate(f, samples[n-1].published)
+	}
 	v := &view{
 		Report: diagnose.Diagnose(f), Name: f.Name, Version: p.version, At: time.Now(), Unreachable: f.Unreachable != nil, Maintenance: f.Maintenance,
-		Retained: retainedOf(f), Instances: f.Replicas(), flags: p.flags,
+		Received: received, Published: published, Retained: retainedOf(f), Instances: f.Replicas(), flags: p.flags,
 	}
 	v.Findings = slices.Concat(v.Findings[:min(len(v.Findings), mostRows)], v.Notes)
-	samples, changes := p.history.read()
-	if f.Relay != nil && f.Relay.Slot.Streaming && len(samples) > 0 {
-		last := samples[len(samples)-1]
-		if !math.IsNaN(last.published) {
-			v.Received, v.Published = words.Rate(last.received), words.Rate(last.published)
-		}
-	}
 	v.Charts = []chart{
 		newChart("Throughput", samples, v.At, func(s sample) float64 { return s.published }, 1, words.Rate),
 		newChart("Lag", samples, v.At, func(s sample) float64 { return s.lag }, 1, lagText),
@@ -89,6 +89,14 @@ func (p *Page) newView(f *diagnose.Facts) *view {
 	slices.SortStableFunc(v.Timeline, func(a, b entry) int { return b.At.Compare(a.At) })
 	v.Timeline = v.Timeline[:min(len(v.Timeline), mostEntries)]
 	return v
+}
+
+// withRate returns a copy of the facts in which the page's rate replaces the relay's, which has a longer window.
+func withRate(f *diagnose.Facts, published float64) *diagnose.Facts {
+	f = new(*f)
+	f.Relay = new(*f.Relay)
+	f.Relay.Published.PerSecond = published
+	return f
 }
 
 func lagText(seconds float64) string {
