@@ -32,6 +32,7 @@ func (r *Relay) Snapshot() health.Snapshot {
 		r.observeAsHolder(&s, t)
 	}
 	s.Judge()
+	r.status.dateRecovery(&s)
 	return s
 }
 
@@ -137,6 +138,20 @@ func (s *status) observe(to *health.Snapshot, undated, ahead bool) {
 	c.OpenTransaction, c.Locked = s.openTransaction, s.locked
 	if f := s.unresolved(to.LowWater); f != nil && f.recurs {
 		c.Recurring = &health.Failure{Reason: f.reason, Err: f.err, Since: f.since}
+	}
+}
+
+// dateRecovery moves the beginning of a healthy state to the end of the previous state. A session can outlast a
+// state that only Judge knows, such as a stall during Kafka's outage.
+func (s *status) dateRecovery(judged *health.Snapshot) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if judged.State != s.judged && s.judged != "" && judged.At.After(s.judgedSince) {
+		s.judgedSince = judged.At
+	}
+	s.judged = judged.State
+	if judged.State == health.Streaming || judged.Ready {
+		judged.Since = later(judged.Since, s.judgedSince)
 	}
 }
 

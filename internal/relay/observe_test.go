@@ -49,6 +49,23 @@ func TestAgeBehindBusyServer(t *testing.T) {
 	})
 }
 
+// TestStreamingSinceTheOutage checks that a stall which the session outlasts ends the time for which the relay has streamed.
+func TestStreamingSinceTheOutage(t *testing.T) {
+	t.Parallel()
+	connected, st := time.Now(), &status{}
+	at := func(second int) time.Time { return connected.Add(time.Duration(second) * time.Second) }
+	for second, step := range []struct {
+		state health.State
+		since int
+	}{{health.Streaming, 0}, {health.Streaming, 0}, {health.Holding, 0}, {health.Streaming, 3}, {health.Streaming, 3}} {
+		s := health.Snapshot{At: at(second), State: step.state, Since: connected}
+		st.dateRecovery(&s)
+		if !s.Since.Equal(at(step.since)) {
+			t.Errorf("at second %d: %s since %s, want second %d", second, s.State, s.Since.Sub(connected), step.since)
+		}
+	}
+}
+
 // TestReadyToTakeOver: an instance is no standby of a program that publishes nothing to Kafka.
 func TestReadyToTakeOver(t *testing.T) {
 	t.Parallel()

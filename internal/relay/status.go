@@ -33,6 +33,9 @@ type status struct {
 	known   slot.History // of the last session
 	initial bool         // rows are published that come before the stream
 
+	judged      health.State // of the last Snapshot
+	judgedSince time.Time    // when a Snapshot first had that state
+
 	openTransaction error // what a snapshot of the tables waits for; see whileNaming
 
 	locked error // the lock of another session that has ended the last session; nil: none has
