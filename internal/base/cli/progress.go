@@ -16,6 +16,9 @@ const (
 // Progress tells how far a command is that takes long: on a terminal in one line that is
 // rewritten, elsewhere in a line now and then.
 type Progress struct {
+	// Deadline, if set, is when the work ends at the latest.
+	Deadline time.Time
+
 	w        io.Writer
 	line     io.Writer // takes what moves the cursor: w, without its cleaner
 	terminal bool
@@ -60,6 +63,9 @@ func (p *Progress) Show(what string, done, total int64) {
 		text += ", " + p.format(int64(rate)) + "/s"
 		if total > done {
 			left := time.Duration(float64(total-done) / rate * float64(time.Second))
+			if !p.Deadline.IsZero() {
+				left = min(left, max(p.Deadline.Sub(now), 0))
+			}
 			text += ", about " + left.Round(time.Second).String() + " left"
 		}
 	}

@@ -41,6 +41,21 @@ func TestProgress(t *testing.T) {
 	}
 }
 
+func TestProgressEndsAtItsDeadline(t *testing.T) {
+	t.Parallel()
+	var b bytes.Buffer
+	now := time.Unix(0, 0)
+	p := NewProgress(&b, nil)
+	p.now = func() time.Time { return now }
+	p.Deadline = now.Add(25 * time.Second)
+	p.Show("events", 0, 1000)
+	now = now.Add(10 * time.Second)
+	p.Show("events", 10, 1000)
+	if want := "note: events: 10 of 1000, 1/s, about 15s left\n"; b.String() != want {
+		t.Errorf("got %q, want %q", &b, want)
+	}
+}
+
 func TestShowElapsed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -84,11 +84,11 @@ func (c *comparison) run(ctx context.Context, other otherRelay) error {
 	changes := other.openStream(ctx, source)
 	defer changes.close()
 	progress := cli.NewProgress(c.Stderr, nil)
+	progress.Deadline, _ = ctx.Deadline()
 	defer progress.End()
 	for !changes.ended && c.events < c.opt.Events || len(c.window.events) > 0 {
 		err := c.runRound(ctx, other, changes)
-		deadline, _ := ctx.Deadline() // a socket's deadline can fire before the context's
-		if ctx.Err() != nil || time.Now().After(deadline) {
+		if ctx.Err() != nil || time.Now().After(progress.Deadline) { // a socket's deadline can fire before the context's
 			return nil
 		}
 		if err != nil {
