@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/walpost/walpost/decoder"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/debezium/kafkaconnect"
 	"github.com/walpost/walpost/internal/debezium/router"
+	"github.com/walpost/walpost/internal/testkit/must"
 )
 
 const usualHeader = "[id=da8d6de6-3b77-45ff-8f44-57db55a7a06c]"
@@ -261,5 +263,24 @@ func TestEventRouterRefuses(t *testing.T) {
 			}
 			checkReject(t, err)
 		})
+	}
+}
+
+// TestMissingAdditionalColumnNamesItsOption checks the hint for rows that are older than a header's column.
+func TestMissingAdditionalColumnNamesItsOption(t *testing.T) {
+	t.Parallel()
+	for release, want := range map[[3]int]string{
+		{3, 6, 1}: "table.field.additional.missing=ignore",
+		{2, 5, 0}: "table.fields.additional.error.on.missing=false",
+		{2, 4, 2}: "correct table.fields.additional.placement",
+	} {
+		opt := config(t, "table.fields.additional.placement", "tenant:header")
+		opt.Release = release
+		r, err := router.New(opt)
+		must.OK(t, err)
+		_, err = r.Compile(relation("db", "outbox", with()))
+		if hint := problem.Hint(err); !strings.Contains(hint, want) || strings.Count(hint, "=") != strings.Count(want, "=") {
+			t.Errorf("%v: got the hint %q, want %s", release, hint, want)
+		}
 	}
 }

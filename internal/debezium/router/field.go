@@ -131,12 +131,26 @@ func (f *fields) find(at int) (int, bool, error) {
 func (f *fields) need(name, option string) (int, error) {
 	at, ok, err := f.get(name)
 	if err == nil && !ok {
-		err = f.missing(name, option)
+		err = f.missing(name, option, "")
 	}
 	return at, err
 }
 
-func (f *fields) missing(name, option string) error {
+// missingAdditional is missing for a column of table.fields.additional.placement. Rows that are older than the column
+// lack it, and from Debezium 2.5 an option lets them pass.
+func (f *fields) missingAdditional(name string) error {
+	var ignore string
+	switch o := &f.router.opt; {
+	case !o.before(3, 6):
+		ignore = "table.field.additional.missing=ignore"
+	case !o.before(2, 5):
+		ignore = "table.fields.additional.error.on.missing=false"
+	}
+	return f.missing(name, "table.fields.additional.placement", ignore)
+}
+
+// missing returns the error for a column that an option names. ignore is the setting that makes it optional, if there is one.
+func (f *fields) missing(name, option, ignore string) error {
 	if typ, omitted := f.omits[name]; omitted {
 		return &event.Reject{
 			Table: f.name, Column: name, Err: problem.New("Debezium excludes columns of type "+typ+", so the router does not find it",
@@ -149,10 +163,11 @@ func (f *fields) missing(name, option string) error {
 				"change column.include.list or column.exclude.list to keep the column that "+option+" names"),
 		}
 	}
-	return &event.Reject{
-		Table: f.name, Column: name, Err: problem.New("the column does not exist",
-			"correct "+option+", or remove the table from table.include.list; the table has "+f.columns()),
+	hint := "correct " + option + ", or remove the table from table.include.list; the table has " + f.columns()
+	if ignore != "" {
+		hint = "if the rows are older than the column, set the router's " + ignore + " and restart walpost; otherwise " + hint
 	}
+	return &event.Reject{Table: f.name, Column: name, Err: problem.New("the column does not exist", hint)}
 }
 
 func (f *fields) columns() string {

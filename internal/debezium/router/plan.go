@@ -205,7 +205,7 @@ func (p *Plan) compilePlacements(f *fields) error {
 			if o.MissingIgnored {
 				continue
 			}
-			return f.missing(place.Column, "table.fields.additional.placement")
+			return f.missingAdditional(place.Column)
 		}
 		there = append(there, place)
 		switch place.Place {
