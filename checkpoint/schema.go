@@ -1,7 +1,6 @@
 package checkpoint
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -98,6 +97,7 @@ type Schema struct {
 
 	stored     bool // Version was read from the table's comment, and not inferred
 	owned      bool // the role can alter the tables
+	visible    bool // the role has USAGE on the schema
 	incomplete bool // a table, column, index or trigger is missing
 }
 
@@ -107,7 +107,7 @@ func ReadSchema(ctx context.Context, conn *pgx.Conn) (s Schema, err error) {
 		Version                int
 		Stored, Owned, Visible bool
 	}](ctx, conn, bind("readSchema", nil).plainErrors())
-	s = Schema{Version: row.Version, stored: row.Stored, owned: row.Owned}
+	s = Schema{Version: row.Version, stored: row.Stored, owned: row.Owned, visible: row.Visible}
 	if err == nil && row.Visible {
 		s.incomplete, err = one[bool](ctx, conn, bind("schemaIncomplete", nil).plainErrors())
 	}
@@ -119,6 +119,18 @@ func (s Schema) Outdated() bool { return s.Version > 0 && s.Version < len(migrat
 
 // upgradable reports whether the role owns tables that lack a migration or their stored version.
 func (s Schema) upgradable() bool { return s.owned && (!s.stored || s.Version < len(migrations)) }
+
+// ErrNeedsMigration is the cause of the error that Schema.CheckRelay returns.
+var ErrNeedsMigration = errors.New("walpost's tables need a migration")
+
+// CheckRelay returns an error if no relay may start, because it could miss the gaps and quarantined events in outdated
+// tables. A role without USAGE on the schema does without the tables, whatever their version.
+func (s Schema) CheckRelay() error {
+	if s.Outdated() && s.visible {
+		return s.Check()
+	}
+	return nil
+}
 
 // OutdatedHint is the remedy for tables that lack a migration.
 var OutdatedHint = problem.Do("stop the relays of the older version, and run %q as the owner of the tables", walpost.Init)
@@ -132,8 +144,8 @@ func IsOutdated(err error) bool {
 func (s Schema) Check() error {
 	switch {
 	case s.Outdated():
-		return &pg.Error{Fix: OutdatedHint, Text: fmt.Sprintf(
-			"the tables in schema walpost are outdated: they have version %d, and this release needs version %d to read gaps and to prevent duplicates", s.Version, len(migrations))}
+		return &pg.Error{Err: ErrNeedsMigration, Fix: OutdatedHint, Text: fmt.Sprintf(
+			"the tables in schema walpost are outdated: they have version %d, and this release needs version %d", s.Version, len(migrations))}
 	case s.incomplete:
 		return &pg.Error{Fix: problem.Do("run %q as the owner of the tables", walpost.Init), Text: "a table, column or trigger in schema walpost is missing: the checkpoint or the quarantine may not work"}
 	}
@@ -154,16 +166,11 @@ func (s Schema) Migration() string {
 
 // Migrate upgrades older tables in one transaction and stores their version, if the role owns them and no older relay runs. It returns their
 // state before and after. It neither creates tables nor restores dropped ones: events may be missing then, which
-// "walpost init" deals with.
+// "walpost init" deals with. The Store must not have a relay's application name, or it counts as an older relay.
 func (s *Store) Migrate(ctx context.Context) (before, after Schema, err error) {
-	var blocked error
 	err = s.do(ctx, "upgrade the tables", func(ctx context.Context, conn *pgx.Conn) error {
 		before, err = ReadSchema(ctx, conn)
-		// Every polling relay counts as pooled. A pooler replaces the PID, and would keep the mark after the relay has exited.
-		direct := !pg.IsPooled(s.connConfig) || pg.BackendPID(conn) == int(conn.PgConn().PID())
-		if after = before; err == nil && before.Outdated() && direct {
-			err = bind("awaitConversion", nil).exec(ctx, conn)
-		}
+		after = before
 		if err != nil || !before.upgradable() {
 			return err
 		}
@@ -180,16 +187,11 @@ func (s *Store) Migrate(ctx context.Context) (before, after Schema, err error) {
 			return err
 		}
 		if conn.PgConn().TxStatus() != 'I' { // behind a pooler, do has begun a transaction
-			err = pg.Savepoint(ctx, conn, migrate)
-		} else {
-			err = pgx.BeginFunc(ctx, conn, func(pgx.Tx) error { return migrate() })
+			return migrate()
 		}
-		if pg.SQLState(err) == pgerrcode.ObjectInUse { // an error would end the session, and its mark
-			blocked, err = pg.Describe(err), nil
-		}
-		return err
+		return pgx.BeginFunc(ctx, conn, func(pgx.Tx) error { return migrate() })
 	})
-	if err = cmp.Or(err, blocked); err != nil {
+	if err != nil {
 		after = before
 	}
 	return before, after, err

@@ -19,7 +19,7 @@ import (
 	"github.com/walpost/walpost/internal/pg"
 )
 
-// ErrNoStore means that walpost's tables cannot be used: they are missing or outdated, the role lacks a privilege
+// ErrNoStore means that walpost's tables cannot be used: they are missing or incomplete, the role lacks a privilege
 // on them, or the server is read-only. The relay works without them.
 var ErrNoStore = errors.New("no checkpoint table")
 

@@ -14,31 +14,24 @@ select coalesce(v.stored, (select case when bool_or(attname = 'last_rows') then 
 -- schemaIncomplete reports whether something that the relay needs is missing from the schema.
 select not {{Current()}};
 
--- name: awaitConversion
--- awaitConversion marks the session's relay as one that knows the new tables. The lock lasts as long as the session.
-select pg_try_advisory_lock_shared(1466002544, 5);
-
 -- name: refuseOlderRelays
--- refuseOlderRelays fails if the tables have yet to be converted to version 5, and a relay that may be older is running on
--- them. It finds relays by their sessions, their slots and their leases.
-do $$ declare relays text[] := '{}'; newer text[] := array[substring(current_setting('application_name') from '^walpost/[^/]+/([0-9a-f]{12})')];
+-- refuseOlderRelays fails if the tables have yet to be converted to version 5, and a relay is running on them. It finds
+-- relays by their sessions, their slots and their leases. A relay that waits for the conversion has none of these.
+do $$ declare relays text[] := '{}';
 begin
   if to_regclass('walpost.checkpoint') is null or exists (select from pg_attribute where attrelid = to_regclass('walpost.checkpoint') and attname = 'last_rows') then
     return;
   end if;
   begin
-    with sessions as (
-      select pid, application_name as name, substring(application_name from '^walpost/[^/]+/([0-9a-f]{12})(?:@|$)') as instance from pg_stat_activity
-       where datname = current_database() and application_name like 'walpost/%' and {{stored.MayRelay(split_part(application_name,'/',2))}})
-    select marked, array(select name || ' (PID ' || pid || ')' from sessions where instance is not null and instance <> all (marked)
-                             or instance is null and pid in (select active_pid from pg_replication_slots) order by name desc) into newer, relays
-      from (select array_remove(newer, null) || array(select instance from sessions join pg_locks using (pid)
-                    where locktype = 'advisory' and (classid, objid) = (1466002544, 5) and instance is not null)) m (marked);
+    relays := array(select application_name || ' (PID ' || pid || ')' from pg_stat_activity
+       where datname = current_database() and application_name like 'walpost/%' and {{stored.MayRelay(split_part(application_name,'/',2))}}
+         and (application_name ~ '^walpost/[^/]+/[0-9a-f]{12}(@|$)' or pid in (select active_pid from pg_replication_slots))
+       order by application_name desc);
   exception when insufficient_privilege then
     relays := array(select 'PID ' || active_pid from pg_replication_slots join walpost.checkpoint on slot = slot_name where active);
   end;
   if to_regclass('walpost.poll_cursor') is not null then
-    relays := relays || array(select 'instance ' || owner || ', which has the lease' from walpost.poll_cursor where {{Leased()}} and owner <> all (array_remove(newer, null)));
+    relays := relays || array(select 'instance ' || owner || ', which has the lease' from walpost.poll_cursor where {{Leased()}});
   end if;
   if relays <> '{}' then
     raise object_in_use using message = 'walpost''s tables cannot be converted to version 5 while an older relay is running on them: ' || relays[1],

@@ -15,6 +15,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay"
 	"github.com/walpost/walpost/sink"
 	"github.com/walpost/walpost/slot"
@@ -102,6 +103,13 @@ func (s *Session) OwnRelayConfig(ctx context.Context) (*config.Config, error) {
 // WithRelay calls wait, which waits for something that a relay does. If no relay is running, it runs one in this
 // process until wait returns, and reports that with ownRelay.
 func (s *Session) WithRelay(ctx context.Context, wait func(context.Context) (string, error)) (outcome string, ownRelay bool, err error) {
+	schema, err := checkpoint.ReadSchema(ctx, s.Conn)
+	if err != nil {
+		return "", false, pg.Describe(err)
+	}
+	if err := schema.CheckRelay(); err != nil {
+		return "", false, &problem.Error{Code: cli.Usage, Err: err}
+	}
 	cfg, err := s.OwnRelayConfig(ctx)
 	if err != nil {
 		return "", false, err

@@ -38,10 +38,11 @@ type Endpoint struct {
 
 // view is what an Endpoint shows at one time.
 type view struct {
-	instance *wire.Instance    // nil between instances
-	idle     health.Snapshot   // shown between instances
-	waitsFor diagnose.WaitKind // empty unless idle describes a wait
-	earlier  health.Snapshot   // the event counts of the instances that have ended
+	instance *wire.Instance     // nil between instances
+	idle     health.Snapshot    // shown between instances
+	waitsFor diagnose.WaitKind  // empty unless idle describes a wait
+	guard    *diagnose.WALGuard // of a wait that has a guard, or nil
+	earlier  health.Snapshot    // the event counts of the instances that have ended
 }
 
 // NewEndpoint returns the endpoint for instances with these options, which must have Metrics. page may be nil. fail is
@@ -142,6 +143,11 @@ func (e *Endpoint) showSlot(d status.Decision) {
 	})
 }
 
+// showGuard adds the guard's last result to the current wait.
+func (e *Endpoint) showGuard(guard *diagnose.WALGuard) {
+	e.update(func(v *view) { v.guard = guard })
+}
+
 func (e *Endpoint) update(change func(*view)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -206,8 +212,9 @@ func (e *Endpoint) live() error {
 }
 
 func (e *Endpoint) walGuard() *diagnose.WALGuard {
-	if instance := e.current().instance; instance != nil && instance.WALGuard != nil {
-		return instance.WALGuard()
+	v := e.current()
+	if v.instance != nil && v.instance.WALGuard != nil {
+		return v.instance.WALGuard()
 	}
-	return nil
+	return v.guard
 }

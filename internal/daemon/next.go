@@ -29,7 +29,7 @@ const (
 
 	Released      Result = "released"
 	ReleaseFailed Result = "release failed"
-	Resolved      Result = "resolved" // the wait for an operator is over
+	Resolved      Result = "resolved" // the wait for an operator or a migration is over
 )
 
 // Outcome is the end of one step.

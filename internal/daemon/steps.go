@@ -66,13 +66,20 @@ func (p *Process) runInstance(intake, hard context.Context, guardPause time.Dura
 	if err != nil {
 		return classify(command.StartExit(err))
 	}
-	switch err := p.serveInstance(intake, hard, instance); {
+	err = p.serveInstance(intake, hard, instance)
+	awaitsMigration := p.Command == nil && (errors.Is(err, checkpoint.ErrNeedsMigration) || errors.Is(err, errVersionUnknown))
+	if awaitsMigration {
+		p.awaitMigration(intake, hard, err, opt.OutOfRoom)
+	}
+	switch {
 	case relay.IsFenced(err):
 		return classify(&problem.Error{Code: cli.Fenced, Err: err})
 	case errors.Is(err, relay.ErrReplaced):
 		return Outcome{Result: Replaced, Err: err, Reason: health.TakenOver}
 	case errors.Is(context.Cause(hard), errOutOfRoom):
 		return Outcome{Result: OutOfRoom, Err: errOutOfRoom, Reason: health.WALNearLimit}
+	case awaitsMigration:
+		return Outcome{Result: Resolved}
 	case relay.NeedsDecision(err):
 		return classify(&problem.Error{Code: cli.Decision, Err: err})
 	case err != nil:
@@ -123,6 +130,9 @@ func (p *Process) serveInstance(intake, hard context.Context, instance *wire.Ins
 		return err
 	}
 	p.Log.Info("starting", zap.String("version", p.Version), zap.String("slot", p.Config.Postgres.Slot))
+	if err := p.migrateBeforePolling(intake); err != nil {
+		return err
+	}
 	var beside sync.WaitGroup
 	defer beside.Wait()
 	intake, stop := context.WithCancelCause(intake)

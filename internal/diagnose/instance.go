@@ -102,7 +102,7 @@ func (l *Status) Unready() *health.Finding {
 		f = health.NewFinding(reason, notPublishing(words.OrUnknown(detail)), l.Remedy())
 	}
 	switch {
-	case l.State == string(health.Stopped), f.Code == health.DSNChanged:
+	case l.State == string(health.Stopped), f.Code == health.DSNChanged, f.Code == health.SchemaOutdated:
 		f.SetImpact(health.Stops)
 	case f.Code == health.TopicMissing && hold.Topic != nil:
 		f.Cause = quarantineCause(sink.TopicMissing, words.OrEmpty(hold.Topic))

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/decoder"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
@@ -28,7 +29,7 @@ const (
 	hold                            // rarely: an operator has to act
 	holdLong                        // very rarely: an operator has to act, and each attempt costs the server much
 	giveUp                          // end the process: a decision is needed
-	yield                           // end the process: another one relays
+	yield                           // end the instance: another one relays, or its sessions would block a migration
 )
 
 // ErrMisnamed is an error of Source.Open.
@@ -68,6 +69,8 @@ func classify(err error) kind {
 		return kind{reconnect, health.Starting, health.StreamEnded, false}
 	case IsFenced(err), errors.Is(err, ErrReplaced): // before all that looks at the cause: it has an answer of Kafka in it
 		return kind{yield, health.Stopped, health.TakenOver, false}
+	case errors.Is(err, checkpoint.ErrNeedsMigration):
+		return kind{yield, health.Holding, health.SchemaOutdated, false}
 	case errors.As(err, &elsewhere) && elsewhere.final:
 		return kind{giveUp, health.Stopped, health.Clone, false}
 	case errors.As(err, &elsewhere):

@@ -49,7 +49,7 @@ func (t *term) endReleases() {
 // quarantineTerm implements quarantine.Term, which documents the methods.
 type quarantineTerm struct{ *term }
 
-func (t quarantineTerm) CheckpointOff() bool       { return t.checkpointer.Disabled() }
+func (t quarantineTerm) CheckpointOff() error      { return t.checkpointer.DisabledBy() }
 func (t quarantineTerm) WentBackAt() pglogrepl.LSN { return t.compare.End() }
 func (t quarantineTerm) HoldsLostTopics() bool     { return t.holdsLostTopics() }
 func (t quarantineTerm) PassesWaitingTopics() bool {

@@ -109,6 +109,20 @@ func TestQuarantineIsShownBetweenSessions(t *testing.T) {
 	}
 }
 
+// TestI2QuarantineWithoutCheckpoint checks that a term without a checkpoint does not start past quarantined events.
+func TestI2QuarantineWithoutCheckpoint(t *testing.T) {
+	t.Parallel()
+	for _, hasEvents := range []bool{true, false} {
+		b := withLeft(t, &left{contents: checkpoint.Hidden{Quarantine: hasEvents}})
+		b.relay.opt.Quarantine.Store = tenRefused{}
+		b.relay.checkpointer.Disable(checkpoint.ErrNoStore)
+		_, err := b.relay.nextTerm(nil).quarantine.Prepare(t.Context(), 0, 0, &sink.Quarantine{})
+		if errors.Is(err, checkpoint.ErrNoStore) != hasEvents {
+			t.Errorf("the quarantine has events: %t, and Prepare returns %v", hasEvents, err)
+		}
+	}
+}
+
 // TestI2QuarantineOffWithEvents: no relay would publish them, and later events of their aggregates would pass them.
 func TestI2QuarantineOffWithEvents(t *testing.T) {
 	t.Parallel()

@@ -13,7 +13,7 @@ import (
 // listJobs returns the jobs that this configuration runs beside the relay.
 func (w *wiring) listJobs() []job.Job {
 	cfg, delivers := w.opt.Config, !w.confirmsNothing()
-	jobs := []job.Job{w.servers.FailoverJob(), w.startup.MigrationJob()}
+	jobs := []job.Job{w.servers.FailoverJob()}
 	if read := cfg.Reread("postgres.dsn"); read != nil {
 		jobs = append(jobs, watch.DSN(cfg.Postgres.DSN, read))
 	}

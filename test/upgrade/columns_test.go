@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"context"
 	"os"
 	"strings"
 	"testing"
@@ -103,7 +102,7 @@ func TestMigrationWaitsForOlderRelays(t *testing.T) {
 		t.Errorf("the migration beside an older relay: %v", err)
 	}
 
-	store := checkpoint.NewStore(conn.Config(), "kinds", "walpost/kinds/ba9876543210")
+	store := checkpoint.NewStore(conn.Config(), "kinds", "walpost/kinds/migrate")
 	defer store.Close(t.Context())
 	if _, after, err := store.Migrate(t.Context()); pg.SQLState(err) != pgerrcode.ObjectInUse || !after.Outdated() {
 		t.Errorf("a relay beside an older one: %+v, %v", after, err)
@@ -119,25 +118,6 @@ func TestMigrationWaitsForOlderRelays(t *testing.T) {
 	}
 
 	testkit.ExecOn(t, older, "reset application_name")
-	_, err = conn.Exec(t.Context(), checkpoint.Upgrade()[0]) // the newer relay is still connected
+	_, err = conn.Exec(t.Context(), checkpoint.Upgrade()[0]) // the waiting relay is still connected
 	must.OK(t, err)
-}
-
-// Two polling relays of this version must not take each other for older ones.
-func TestMigrationPassesAnotherPollingRelay(t *testing.T) {
-	t.Parallel()
-	config, err := pg.ParseDSN(pg.Pooled(restoreDump(t, kindsDump)))
-	must.OK(t, err)
-	first := checkpoint.NewStore(config, "kinds.poll", "walpost/kinds.poll/0123456789ab")
-	defer first.Close(t.Context())
-	second := checkpoint.NewStore(config, "kinds.poll", "walpost/kinds.poll/ba9876543210")
-	defer second.Close(t.Context())
-
-	must.OK(t, second.Lend(t.Context(), func(context.Context, *pgx.Conn) error { return nil }))
-	if _, _, err := first.Migrate(t.Context()); pg.SQLState(err) != pgerrcode.ObjectInUse {
-		t.Fatalf("beside a relay that has not read the version yet: %v", err)
-	}
-	if _, after, err := second.Migrate(t.Context()); err != nil || after.Outdated() {
-		t.Errorf("beside a relay that awaits the conversion: %+v, %v", after, err)
-	}
 }

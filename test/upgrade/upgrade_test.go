@@ -96,27 +96,6 @@ func TestFromBinaries(t *testing.T) {
 	}
 }
 
-// TestRelayBeforeInit: a relay that may not upgrade its tables reports that, publishes, and takes
-// up the checkpoint once init has run.
-func TestRelayBeforeInit(t *testing.T) {
-	t.Parallel()
-	for _, old := range []storedFormat{storedFormats[0], {commit: "49fb9bb5"}} {
-		t.Run(old.commit, func(t *testing.T) {
-			s := newSite(t, true)
-			s.restore(old)
-			r := s.start(today(t))
-			confirmed := "confirmed_flush_lsn >= '" + s.walEnd() + "' from pg_replication_slots where slot_name = '{name}'"
-			r.Await("the slot has confirmed the backlog", func() bool { return s.holds(confirmed) })
-			s.wantOutdated()
-			if log := r.Log(); !strings.Contains(log, "are outdated") || !strings.Contains(log, "walpost init") {
-				t.Error("the relay does not report the version and the command")
-			}
-			s.must(today(t), s.owner, "init")
-			s.awaitHealthy(r)
-		})
-	}
-}
-
 func (s *site) wantOutdated() {
 	s.t.Helper()
 	if got := s.status(); got.Code != 3 || !strings.Contains(got.Stderr, "are outdated") || !strings.Contains(got.Stdout+got.Stderr, `run "walpost init`) {

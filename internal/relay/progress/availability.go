@@ -29,8 +29,7 @@ type availability struct {
 	now func() time.Time
 
 	mu            sync.Mutex
-	off           string // why no checkpoint is written, or empty
-	offHint       *problem.Remedy
+	off           error     // why no checkpoint is written, or nil
 	unlogged      error     // why the checkpoint was disabled, until WarnIfDisabled has logged it
 	checkedAt     time.Time // when isRegainDue last returned true
 	failingSince  time.Time // zero unless writes fail
@@ -47,11 +46,10 @@ func (a *availability) Disable(err error) {
 func (a *availability) disableQuietly(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.off == "" {
+	if a.off == nil {
 		a.unlogged = err
 	}
-	a.off = err.Error()
-	a.offHint = problem.RemedyOf(err)
+	a.off = err
 }
 
 // WarnIfDisabled logs once that the checkpoint is disabled. A starting relay calls it when it has found its slot:
@@ -70,39 +68,38 @@ func (a *availability) WarnIfDisabled() {
 // Enable ends what Disable or a failed write has begun.
 func (a *availability) Enable() {
 	a.mu.Lock()
-	before := a.withoutReason + a.off
+	wasOff := a.withoutReason != "" || a.off != nil
 	a.failingSince = time.Time{}
 	a.withoutReason = ""
-	a.off = ""
-	a.offHint = nil
+	a.off = nil
 	a.unlogged = nil
 	a.mu.Unlock()
-	if before != "" {
+	if wasOff {
 		a.log.Info("checkpoint writes resumed")
 	}
 }
 
 // Disabled reports whether the relay runs without a checkpoint.
-func (a *availability) Disabled() bool {
+func (a *availability) Disabled() bool { return a.DisabledBy() != nil }
+
+// DisabledBy returns the error that has disabled the checkpoint, or nil.
+func (a *availability) DisabledBy() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.off != ""
+	return a.off
 }
 
 // WhyOff returns why no checkpoint is written and what to do, or nil if one is written.
 func (a *availability) WhyOff() *problem.Remedy {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.off == "" && a.withoutReason != "" {
+	switch {
+	case a.off != nil:
+		return problem.Plain(a.off.Error()).Append(problem.RemedyOf(a.off))
+	case a.withoutReason != "":
 		return problem.Do("%s; %s", a.withoutReason, notWritten)
 	}
-	return problem.Plain(a.off).Append(a.offHint)
-}
-
-func (a *availability) hint() *problem.Remedy {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.offHint
+	return nil
 }
 
 // isRegainDue reports, once in each interval, that a disabled checkpoint is to be checked.
@@ -110,7 +107,7 @@ func (a *availability) isRegainDue() bool {
 	now := a.now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.off == "" || now.Sub(a.checkedAt) < regainInterval {
+	if a.off == nil || now.Sub(a.checkedAt) < regainInterval {
 		return false
 	}
 	a.checkedAt = now

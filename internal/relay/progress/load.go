@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
+	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/continuity"
 )
@@ -98,5 +99,5 @@ func (c *Checkpointer) GapsDenied() error {
 	if !c.historyHidden.Load() {
 		return nil
 	}
-	return &pg.Error{Text: pg.HistoryDeniedText, Fix: c.hint()}
+	return &pg.Error{Text: pg.HistoryDeniedText, Fix: problem.RemedyOf(c.DisabledBy())}
 }

@@ -53,12 +53,16 @@ type Starter struct {
 
 // Prepare reads the entries, and fills in what the sink needs. It returns nil if this term has no quarantine.
 func (s *Starter) Prepare(ctx context.Context, from, walEnd pglogrepl.LSN, forSink *sink.Quarantine) (*checkpoint.InQuarantine, error) {
-	if s.opt.Store == nil || s.sink == nil || s.term.CheckpointOff() {
+	if s.opt.Store == nil || s.sink == nil {
 		s.census.exists.Store(false)
 		return nil, nil
 	}
 	ctx, cancel := silence.WithTimeout(ctx, storeTimeout)
 	defer cancel()
+	if cause := s.term.CheckpointOff(); cause != nil {
+		s.census.exists.Store(false)
+		return nil, s.term.CheckHidden(ctx, cause)
+	}
 	if s.opt.Off {
 		return nil, s.requireEmpty(ctx)
 	}

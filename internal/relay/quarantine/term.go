@@ -13,8 +13,8 @@ import (
 // Term is what a Keeper needs from the relay's term that owns it. No method is called for an event that is
 // delivered normally. All must be safe for concurrent use.
 type Term interface {
-	// CheckpointOff reports whether the relay runs without a checkpoint, and so without a quarantine.
-	CheckpointOff() bool
+	// CheckpointOff returns why the relay runs without a checkpoint, and so without a quarantine, or nil.
+	CheckpointOff() error
 	// CheckHidden returns an error if events may wait in a quarantine that cannot be read for this cause.
 	CheckHidden(ctx context.Context, cause error) error
 	// WentBackAt is where the WAL ended at the first sign of a restore. It is zero without such a sign, and

@@ -1,8 +1,7 @@
 package startup
 
 import (
-	"sync/atomic"
-
+	"github.com/jackc/pgx/v5"
 	"go.uber.org/zap"
 
 	"github.com/walpost/walpost/checkpoint"
@@ -30,8 +29,8 @@ type Checks struct {
 	ReadOnly    bool        // the relay confirms nothing
 	Log         *zap.Logger
 
-	migration           atomic.Int32 // see migrate
-	held                *heldSlot    // see NoteHolder
+	schemaCheckedOn     *pgx.ConnConfig // see checkSchema
+	held                *heldSlot       // see NoteHolder
 	predecessorsChecked bool
 	onlyReader          bool // at the start, no other slot or cursor had read the tables
 	topicNoted          bool // the topic template

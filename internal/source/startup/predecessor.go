@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/record/tablecheck"
 	"github.com/walpost/walpost/internal/source/readers"
@@ -14,7 +15,7 @@ import (
 	"github.com/walpost/walpost/slot/catalog"
 )
 
-// Locate chooses the server, waits for Debezium to leave the slot, and upgrades the relay's tables while checkPredecessors runs.
+// Locate chooses the server, waits for Debezium to leave the slot, and checks walpost's tables while checkPredecessors runs.
 func (c *Checks) Locate(ctx context.Context) error {
 	if err := c.Servers.Locate(ctx); err != nil {
 		return err
@@ -22,12 +23,12 @@ func (c *Checks) Locate(ctx context.Context) error {
 	if err := c.awaitRelease(ctx); err != nil {
 		return err
 	}
-	touched := make(chan bool, 1)
-	go func() { touched <- c.migrate(ctx, migrationUnchecked) }()
+	checked := make(chan error, 1)
+	go func() { checked <- c.checkSchema(ctx) }()
 	err := c.checkPredecessors(ctx)
-	if <-touched { // the check may have found the tables locked or unusable
-		c.predecessorsChecked = false
-		return c.checkPredecessors(ctx)
+	schemaErr := <-checked
+	if err == nil || errors.Is(schemaErr, checkpoint.ErrNeedsMigration) { // the predecessors were read from outdated tables
+		return schemaErr
 	}
 	return err
 }
