@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -34,7 +36,7 @@ func givenTo(cmd *cobra.Command, cfg *config.Config) *given {
 	g := &given{source: source.Of(cfg), others: otherFlags(cmd), forOwner: cmd.Flags().Changed("grant-relay")}
 	for _, name := range relaySelectors {
 		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed {
-			g.selectors = append(g.selectors, givenFlag{name, command.RepeatFlag(flag)})
+			g.selectors = append(g.selectors, givenFlag{name, repeatFlag(cmd, flag)})
 		} else if implied := g.source.ImpliedSource(); name == "source" && implied != "" && cmd.Flags().Changed("slot") {
 			g.selectors = append(g.selectors, givenFlag{name, " --source " + implied})
 		}
@@ -45,6 +47,22 @@ func givenTo(cmd *cobra.Command, cfg *config.Config) *given {
 		}
 	}
 	return g
+}
+
+// repeatFlag is command.RepeatFlag, but a relay names its files by absolute paths, because its hints are read in other directories.
+func repeatFlag(cmd *cobra.Command, f *pflag.Flag) string {
+	namesFile := slices.Contains([]string{config.FileFlag, "debezium", "worker"}, f.Name) || strings.HasSuffix(f.Name, "-file")
+	if cmd.Name() != walpost.Run.Name() || !namesFile {
+		return command.RepeatFlag(f)
+	}
+	path, err := filepath.Abs(f.Value.String())
+	if err != nil {
+		return command.RepeatFlag(f)
+	}
+	if info, err := os.Stat(path); err != nil || info.IsDir() { // a connector can also be named by its URL
+		return command.RepeatFlag(f)
+	}
+	return " --" + f.Name + " " + shell.Quote(path)
 }
 
 // processFlags are the settings that concern only the process that was given them.
@@ -70,7 +88,7 @@ func otherFlags(cmd *cobra.Command) map[string][]givenFlag {
 		repeatsInit := target == cmd && name == walpost.Init.Name()
 		cmd.Flags().Visit(func(f *pflag.Flag) {
 			if settings.Lookup(f.Name) != nil && target.Flag(f.Name) != nil || repeatsInit && slices.Contains(setupFlags, f.Name) {
-				flags[name] = append(flags[name], givenFlag{f.Name, command.RepeatFlag(f)})
+				flags[name] = append(flags[name], givenFlag{f.Name, repeatFlag(cmd, f)})
 			}
 		})
 	}

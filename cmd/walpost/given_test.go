@@ -2,6 +2,7 @@ package main
 
 import (
 	"io/fs"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -10,8 +11,10 @@ import (
 
 	"github.com/walpost/walpost/internal/base/logging"
 	"github.com/walpost/walpost/internal/base/problem"
+	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/command"
+	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/testkit"
 	"github.com/walpost/walpost/internal/testkit/must"
 )
@@ -69,6 +72,22 @@ func TestPrintedCommands(t *testing.T) {
 		logging.Flush(logger)
 		if !strings.Contains(log.String(), `"hint":`+strconv.Quote(test.want)) {
 			t.Errorf("%v: the log says %s", test.flags, &log)
+		}
+	}
+}
+
+// TestRelayNamesItsFilesByAbsolutePaths checks that a relay's hints work in another directory.
+func TestRelayNamesItsFilesByAbsolutePaths(t *testing.T) {
+	t.Parallel()
+	const file = "given.go" // any file will do
+	absolute, err := filepath.Abs(file)
+	must.OK(t, err)
+	for name, want := range map[string]string{"run": shell.Quote(absolute), "status": file} {
+		cmd, _, err := newRootCommand(&app{}).Find([]string{name})
+		must.OK(t, err)
+		must.OK(t, cmd.ParseFlags([]string{"--config", file}))
+		if got := givenTo(cmd, &config.Config{}).complete(walpost.Recover).String(); got != "walpost recover --config "+want {
+			t.Errorf("%s proposes %s", name, got)
 		}
 	}
 }

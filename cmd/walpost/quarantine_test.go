@@ -101,7 +101,7 @@ func TestWhyRowsMakeNoEvents(t *testing.T) {
 	list := command.ProblemsOf(diagnose.QuarantineFindings(&checkpoint.QuarantineSummary{Events: 1, Reasons: []checkpoint.QuarantineReason{
 		{Reason: "not_mappable", Topic: "order", Events: 1, Refusal: stored.FailureOf("", problem.New(why, "the partition column holds 0 or more"))},
 	}}, nil, nil))
-	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(problem.Hint(list[0]), `"walpost quarantine replace"`) {
+	if len(list) != 1 || !strings.Contains(list[0].Error(), why) || !strings.Contains(problem.Hint(list[0]), `"walpost quarantine replace ID`) {
 		t.Errorf("%v\nhint: %s", list, problem.Hint(list[0]))
 	}
 }

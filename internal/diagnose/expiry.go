@@ -86,7 +86,7 @@ func (f *Facts) AddLossyTopics(lossy []string, keptEvents func(topic string) boo
 		report := func(code health.Code, topics []string) health.Finding {
 			alter := "kafka-configs.sh " + toolFlags + " --alter --entity-type topics --entity-name " + shell.Quote(topics[0]) + " --add-config " + rule.fix
 			const accept = "if the setting is intended, list the topic in topics.lossy"
-			correct := problem.Do(`run "%s", and republish deleted events with %q`, problem.Literal(alter), walpost.Replay)
+			correct := problem.Do(`run "%s", and republish deleted events with %q`, problem.Literal(alter), walpost.ReplayFrom)
 			hint := correct.Or(accept)
 			if code == health.TopicLossy { // ending an intended compaction would expire the last value of every key
 				hint = problem.Do(accept).Else("otherwise %s", correct)

@@ -148,7 +148,9 @@ func ExplainReason(r checkpoint.QuarantineReason) (why string, hint *problem.Rem
 	if r.Reason == sink.PartitionerUndecided && r.HasOffsets { // the stored hint may be older than the first write
 		hint = placement.KeepDefaultHint.Then("these events are then published automatically")
 	}
-	if r.Unasked {
+	if r.Unasked && r.WholeTopic {
+		hint = hint.OrElse(health.ExcludeTopicHint(r.Topic))
+	} else if r.Unasked {
 		hint = hint.OrElse(health.ExcludePrefixHint)
 	}
 	return why, hint
@@ -209,7 +211,7 @@ func Meaning(r *checkpoint.QuarantineReason) string {
 // Remedy says what to do about a reason. docs/quarantine.md has the same.
 func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 	topic, retry := shell.Quote(r.Topic), retryCommand(r)
-	replace := problem.Do("or change the event with %q", walpost.Replace)
+	replace := problem.Do("or change the event with %q", walpost.ReplacePayload)
 	shrink := problem.Do("or, if kafka.compression is none, set it and restart before the retry, since the limit counts compressed bytes").OrElse(replace)
 	raise := func(setting string, bytes int64) *problem.Remedy {
 		return problem.Do("set %s=%d on topic %s unless it is higher, then run %q", setting, bytes, topic, retry).OrElse(shrink)
@@ -286,7 +288,7 @@ func Remedy(r checkpoint.QuarantineReason) *problem.Remedy {
 		if r.Topic == "" {
 			hint = hint.Or("or name a topic with %q; later events of their aggregates are not blocked", walpost.ReplaceNoTopic)
 		}
-		return hint.Or(`if a row is at fault, correct its event with %q (see "Replacing and discarding" in docs/quarantine.md)`, walpost.Replace)
+		return hint.Or(`if a row is at fault, correct its event, for example with %q (see "Replacing and discarding" in docs/quarantine.md)`, walpost.ReplacePayload)
 	}
 	return problem.Do("%q shows them; fix the cause, then run %q", walpost.QuarantineListCode.With(r.Reason), retry)
 }

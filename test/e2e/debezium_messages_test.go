@@ -90,6 +90,43 @@ func TestOversizedMessagesBeyondTheShare(t *testing.T) {
 	r.stop()
 }
 
+// TestQuarantineFullOfMessages follows the next step for a quarantine that another tool's messages have filled.
+func TestQuarantineFullOfMessages(t *testing.T) {
+	tier.Long(t, tier.Sources)
+	t.Parallel()
+	o := emptyConnectorOutbox(t, testkit.Postgres(t, kafkaMajor).NewDB(t))
+	keys := with("topic.prefix", o.prefix, "key.converter", connectJSON, "value.converter", connectJSON)
+	connector, worker := o.connectorFiles(keys)
+	o.withFiles(0, connector, worker, "init")
+	flags := []string{"--quarantine-max-events", "5", "--quarantine-topic-missing-after", "1s"}
+	r := o.runDebezium(connector, worker, flags...)
+	r.awaitReady()
+	emit := func() { o.exec(`select pg_logical_emit_message(true, 'tool', 'x') from generate_series(1, 5)`) }
+	emit()
+	o.awaitQuarantined("topic", 5)
+	emit()
+	r.awaitReason(health.QuarantineFails.String())
+	discard := "--in-topic " + o.topic("message") + " --reason WHY"
+	r.Await("the next step names the setting and the topic", func() bool {
+		s, err := r.Status(t.Context())
+		if err != nil || s.Unready() == nil {
+			return false
+		}
+		next := s.Unready().Next.String()
+		return strings.Contains(next, "message.prefix.exclude.list") && strings.Contains(next, discard)
+	})
+	r.kill()
+
+	keys["message.prefix.exclude.list"] = "tool"
+	connector, worker = o.connectorFiles(keys)
+	r = o.runDebezium(connector, worker, flags...)
+	r.awaitReady()
+	o.withFiles(0, connector, worker, append([]string{"quarantine", "discard"}, strings.Fields(discard)...)...)
+	o.awaitQuarantined("topic", 0)
+	o.awaitConfirmed()
+	r.stop()
+}
+
 // TestOversizedPrefix checks that a message with an oversized prefix is quarantined, and that a retry publishes it whole.
 func TestOversizedPrefix(t *testing.T) {
 	tier.Long(t, tier.Sources)

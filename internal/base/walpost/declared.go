@@ -67,6 +67,7 @@ var (
 // The quarantine.
 var (
 	Discard            = declare("quarantine discard", "ID --reason WHY")
+	DiscardTopic       = declare("quarantine discard", "--in-topic TOPIC --reason WHY")
 	QuarantineList     = declare("quarantine list", "")
 	QuarantineListCode = declare("quarantine list", "--code CODE")
 	QuarantineListSlot = declare("quarantine list", "--slot NAME")
@@ -78,6 +79,7 @@ var (
 	ReplaceTopic       = declare("quarantine replace", "--in-topic TOPIC --to-topic TOPIC --reason WHY")
 	ReplaceTopicOfCode = declare("quarantine replace", "--code CODE --in-topic TOPIC --to-topic TOPIC --reason WHY")
 	Retry              = declare("quarantine retry", "")
+	RetryAll           = declare("quarantine retry", "--all")
 	RetryAllOffline    = declare("quarantine retry", "--all --offline")
 	RetryCode          = declare("quarantine retry", "--code CODE")
 	RetryEvent         = declare("quarantine retry", "ID")

@@ -12,7 +12,7 @@ const ValueCost = 96
 
 // ErrTooLarge is the error for a row whose translation exceeds a Budget.
 var ErrTooLarge = problem.New("converting the event needs more memory than relay.max_event_bytes allows",
-	problem.Do("raise relay.max_event_bytes and walpost's memory limit (by five times the increase), restart walpost, then run %q", walpost.Retry))
+	problem.Do("raise relay.max_event_bytes and walpost's memory limit (by five times the increase), restart walpost, then run %q", walpost.RetryEvent))
 
 // Budget bounds what one stage of a translation produces from one row. A stage charges
 // it before doing any work that can be much larger than its input, which bounds time

@@ -37,7 +37,7 @@ func TooLarge(c *decoder.Change, plan route.Plan) *event.Reject {
 		TooLarge: true, LSN: c.LSN,
 		Err: problem.New(fmt.Sprintf("%d bytes exceed the event size limit (relay.max_event_bytes)", c.Long),
 			problem.Do("set relay.max_event_bytes to %dMiB or more, give walpost %d MiB of memory, restart it, and run %q",
-				size, memoryFor(size), walpost.Retry).
+				size, memoryFor(size), walpost.RetryEvent).
 				Or("for alternatives, see docs/quarantine.md")),
 	}
 	if len(c.Message.Prefix) > decoder.MaxPrefix {
@@ -45,12 +45,12 @@ func TooLarge(c *decoder.Change, plan route.Plan) *event.Reject {
 			problem.If("a consumer needs this message", "have the application write it again with a shorter prefix, and run %q", walpost.Discard))
 	}
 	if c.Long > mostEver {
-		r.Err = problem.New(fmt.Sprintf("%d bytes exceed the largest supported event size", c.Long), problem.Do("give the event a smaller payload with %q", walpost.Replace).
+		r.Err = problem.New(fmt.Sprintf("%d bytes exceed the largest supported event size", c.Long), problem.Do("give the event a smaller payload with %q", walpost.ReplacePayload).
 			Or("for alternatives, see docs/quarantine.md"))
 	}
 	if c.Long >= tablescan.UnprintedSize {
 		r.Err = problem.New("PostgreSQL cannot send the row: its text exceeds 1 GB or cannot be converted to UTF-8",
-			problem.If("the payload is the cause", "use %q", walpost.Replace).
+			problem.If("the payload is the cause", "use %q", walpost.ReplacePayload).
 				Else(`otherwise see "Replacing and discarding" in docs/quarantine.md`))
 	}
 	if found, ok := plan.(route.LookupPlan); ok {

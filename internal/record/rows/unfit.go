@@ -39,7 +39,7 @@ func (r *Remaking) refit(ctx context.Context, c *decoder.Change) (*sink.Record, 
 	for i, was := range lacked {
 		if err == nil && record.Value == nil && r.Payload == nil && was.Kind == decoder.Unchanged && c.New[i].Kind == decoder.Null {
 			return nil, false, problem.New("column "+c.Relation.Columns[i].Name+" is still NULL in this row, and the event would be a tombstone",
-				problem.Do("fill the column, then run %q", walpost.Retry))
+				problem.Do("fill the column, then run %q", walpost.RetryEvent))
 		}
 	}
 	return record, needed, err
@@ -54,7 +54,7 @@ func (r *Remaking) presentTable(ctx context.Context, rel *decoder.Relation) (*ca
 	defer done()
 	def, err := PresentTable(ctx, conn, rel)
 	if def == nil && err == nil {
-		err = problem.New("the table no longer exists", problem.Do("create it with the mapped columns, then run %q", walpost.Retry))
+		err = problem.New("the table no longer exists", problem.Do("create it with the mapped columns, then run %q", walpost.RetryEvent))
 	}
 	return def, err
 }

@@ -35,6 +35,9 @@ var (
 	OtherTemplate = define("other_template", Kind{Part: Relay, Impact: Stops, Alert: Page, Role: ByOperator, Cause: "this instance has a different topic template",
 		Meaning: "With shares, this instance has a different topic template than those that publish.",
 		Next:    problem.Do(`Correct its "topic"`).Or("To change the template, stop all other instances")})
+	SchemaOutdated = define("schema", Kind{Part: Postgres, Impact: Attention, Alert: Ticket, Role: ByOwner, Cause: "walpost's tables need a migration",
+		Meaning: "walpost's tables are outdated, or were dropped. A relay publishes nothing until outdated tables are [upgraded](../upgrading.md).",
+		Next:    problem.Do("Run %q as their owner", walpost.Init)})
 	Clone = define("copy", Kind{Part: Postgres, Impact: Stops, Alert: Page, Role: ByOwner, Cause: "this database is a clone, or has one whose relay is running",
 		Meaning: "This database is a [clone](../high-availability.md) of another one whose relay is running.",
 		Next:    problem.Do(`Declare which is which with %q or "--original"`, walpost.InitCopy)})
@@ -208,9 +211,6 @@ var (
 	KafkaDiffers = define("other_kafka", Kind{Part: Kafka, Impact: Stops, Alert: Page, Role: ByOperator, Cause: "the relay uses a different Kafka cluster",
 		Meaning: "The relay that has the slot publishes to a different cluster than this configuration names.",
 		Next:    problem.Do(`Stop that relay, or correct "kafka.brokers" here`)})
-	SchemaOutdated = define("schema", Kind{Part: Postgres, Impact: Attention, Alert: Ticket, Role: ByOwner, Cause: "walpost's tables need a migration",
-		Meaning: "walpost's tables are outdated, or were dropped.",
-		Next:    problem.Do("Run %q as their owner", walpost.Init)})
 	PublicationChanged = define("publication_changed", Kind{Part: Postgres, Impact: Loses, Alert: Page, Role: ByOperator, Cause: "the publication was altered",
 		Meaning: "The publication was altered since the relay last checked it.",
 		Next:    problem.Do("Wait: the relay records a gap if events may be missing")})
@@ -222,10 +222,10 @@ var (
 		Next:    problem.Do("Recreate the topic and run %q, or run %q if it was deleted on purpose", walpost.Recover, walpost.ForgetTopic)})
 	TopicCompacted = define("topic_compacted", Kind{Part: Kafka, Impact: Loses, Alert: Page, Role: ByKafka, Cause: "a topic was switched to compaction",
 		Meaning: "A topic that kept all events has been switched to compaction, so Kafka deletes all but the last event of each aggregate.",
-		Next:    problem.Do(`Set "cleanup.policy=delete" and run %q, or list the topic in "topics.lossy"`, walpost.Replay)})
+		Next:    problem.Do(`Set "cleanup.policy=delete" and run %q, or list the topic in "topics.lossy"`, walpost.ReplayFrom)})
 	TopicRetention = define("topic_retention", Kind{Part: Kafka, Impact: Loses, Alert: Page, Role: ByKafka, Cause: "a topic's retention was cut to less than an hour",
 		Meaning: "A topic's retention has been cut to less than an hour, so a lagging consumer loses events.",
-		Next:    problem.Do(`Raise "retention.ms" and run %q, or list the topic in "topics.lossy"`, walpost.Replay)})
+		Next:    problem.Do(`Raise "retention.ms" and run %q, or list the topic in "topics.lossy"`, walpost.ReplayFrom)})
 	SlotRecovered = define("slot_recovered", Kind{Part: Postgres, Impact: Attention, Alert: Ticket, Role: ByOperator, Cause: "a lost slot was recovered automatically",
 		Meaning: "With `postgres.on_lost_slot: recover`, a relay recreated the slot or backfilled its gap within the last 24 hours. A restore looks like a failover.",
 		Next:    problem.Do("Run %q, then %q", walpost.Verify, walpost.Acknowledge)})
@@ -237,7 +237,7 @@ var (
 		Next:    problem.Do("Advance the sequence with the statement in the hint")})
 	Quarantined = define("quarantined", Kind{Part: Relay, Impact: Attention, Alert: Ticket, Role: ByRelay, Cause: "events are quarantined",
 		Meaning: "Refused events wait in the [quarantine](../quarantine.md), along with later events of their aggregates. Other events flow.",
-		Next:    problem.Do("Fix the cause that %q shows, then run %q", walpost.Status, walpost.Retry)})
+		Next:    problem.Do("Fix the cause that %q shows, then run %q", walpost.Status, walpost.RetryAll)})
 	AbandonedReader = define("abandoned_reader", Kind{Part: Relay, Impact: Attention, Alert: Ticket, Planned: true, Role: ByOperator, Cause: "another slot or cursor is abandoned",
 		Meaning: "A slot or cursor that published the same tables to the same topics has no relay. It blocks cleanup, and a slot retains WAL.",
 		Next:    problem.Do("Drop it with the %q command in the hint", walpost.SlotDrop)})

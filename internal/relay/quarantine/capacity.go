@@ -7,10 +7,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/retry"
+	"github.com/walpost/walpost/internal/base/shell"
 	"github.com/walpost/walpost/internal/base/walpost"
 	"github.com/walpost/walpost/internal/relay/continuity"
+	"github.com/walpost/walpost/internal/relay/health"
+	"github.com/walpost/walpost/sink"
 )
 
 // ErrFull reports that the quarantine takes no more events.
@@ -55,21 +59,25 @@ func (c *capacity) admit(publishingTable bool) error {
 	full := atLimit && !c.unlimited.Load() && !c.lacksOlder.Load()
 	c.full.Store(full)
 	if full {
-		return fullError(total.events, total.bytes, publishingTable)
+		return fullError(total, c.census.summary.Reasons, publishingTable)
 	}
 	return nil
 }
 
 // fullError returns ErrFull with the quarantine's size and a hint. While a table's rows are being published, nothing
 // is released, because those rows are older than the quarantined events.
-func fullError(events, bytes int64, publishingTable bool) error {
+func fullError(total usage, reasons []checkpoint.QuarantineReason, publishingTable bool) error {
 	const raise = "raise quarantine.max_events and quarantine.max_bytes, and restart"
-	hint := problem.Do("fix the causes that %q shows and run %q", walpost.QuarantineList, walpost.Retry).Or("or %s", raise)
+	hint := problem.Do("fix the causes that %q shows and run %q", walpost.QuarantineList, walpost.RetryAll).Or("or %s", raise)
+	if len(reasons) > 0 && reasons[0].Unasked && reasons[0].Reason == sink.TopicMissing { // the most frequent reason
+		topic := reasons[0].Topic
+		hint = health.ExcludeTopicHint(topic).Else("Otherwise create the missing topic %s", shell.Quote(topic)).Or("or %s", raise)
+	}
 	if publishingTable {
 		hint = problem.Plain(raise).
 			Then("Fixing the causes does not free space yet, because the relay is still publishing the table's older rows")
 	}
-	return problem.WithHint(fmt.Errorf("%w: %d events with %d bytes", ErrFull, events, bytes), hint)
+	return problem.WithHint(fmt.Errorf("%w: %d events with %d bytes", ErrFull, total.events, total.bytes), hint)
 }
 
 // HasRoom reports whether size more bytes fit. It queries the store when in doubt, because recent entries may take

@@ -286,7 +286,7 @@ func sameEvent(entry *checkpoint.Quarantined, row Row) (bool, error) {
 	return false, &event.Reject{
 		EventID: entry.EventID, Table: entry.Table, LSN: c.LSN,
 		Err: problem.New("an operator has discarded a large row with this id, and walpost cannot determine whether this is the same row or a corrected one",
-			problem.Do("check the row in the outbox, then publish it with %q", walpost.Retry).
+			problem.Do("check the row in the outbox, then publish it with %q", walpost.RetryEvent).
 				Or(`if it is unwanted, see "Replacing and discarding" in docs/quarantine.md`)),
 	}
 }
