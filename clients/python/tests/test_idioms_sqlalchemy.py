@@ -240,6 +240,17 @@ def after_commit_reads_an_object(session: Session, number: int) -> None:
 
 
 @idioms.add()
+def after_commit_reads_a_tenants_object(session: Session, number: int) -> None:
+    item = Item(id=number)
+    event.listen(session, "after_commit", lambda _: calls.append(item.n))
+    for n in 1, 2:
+        session.connection(execution_options=OTHER_SCHEMA)
+        item.n = n
+        session.add(item)
+        session.commit()
+
+
+@idioms.add()
 def listener_for_one_commit(session: Session, number: int) -> None:
     def note(_: Session) -> None:
         calls.append(number)

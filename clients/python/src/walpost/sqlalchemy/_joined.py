@@ -12,6 +12,7 @@ from sqlalchemy import Connection, Engine, Update
 from sqlalchemy import inspect as inspect_mapper
 from sqlalchemy.exc import UnboundExecutionError
 from sqlalchemy.orm import Session, SessionTransaction
+from sqlalchemy.orm.attributes import set_committed_value
 from sqlalchemy.sql.util import find_tables
 from sqlalchemy.util import immutabledict
 
@@ -216,7 +217,8 @@ class JoinedSession:
         else:
             self._is_committing = True
             self._has_committed = True
-            self._hold(listeners, session)
+            has_own_hooks = any(getattr(each, "__module__", "") != "walpost.sqlalchemy._emit" for each in listeners)
+            self._hold([_remember_columns(session), *listeners] if has_own_hooks else listeners, session)
 
     def _end(self, listeners: Any, session: Session, transaction: SessionTransaction) -> None:
         if transaction.parent is not None:
@@ -241,6 +243,25 @@ class JoinedSession:
             self._held.append((context, partial(info.update, changed)))
         self._held_info = dict(info)
         self._held += [(context, partial(listener, *arguments)) for listener in listeners]
+
+
+def _remember_columns(session: Session) -> Callable[[Session], None]:
+    """Return a hook that restores the objects' loaded columns.
+
+    In a request, after_commit hooks run before the objects expire. A later query could read another tenant's row.
+    """
+    saved = [
+        (state, {key: state.dict[key] for key in state.mapper.column_attrs.keys() if key in state.dict})
+        for state in session.identity_map.all_states()
+    ]
+
+    def restore(_: Session) -> None:
+        for state, columns in saved:
+            if (instance := state.obj()) is not None:
+                for key, value in columns.items():
+                    set_committed_value(instance, key, value)
+
+    return restore
 
 
 def _has_same_values(first: Mapping[Any, object], second: Mapping[Any, object]) -> bool:
