@@ -1,6 +1,8 @@
 """Runs the services of the manual that need no Django. TestPythonPage builds the one for Django."""
 
 import re
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Any
 
@@ -9,15 +11,21 @@ import psycopg
 import pytest
 import sqlalchemy
 from fastapi.testclient import TestClient
-from frameworks import URL, url_for, wait_until
+from frameworks import URL, column, url_for, wait_until
+from inboxes import BILLING, open_inbox, receive
 from sqlalchemy.ext.automap import automap_base
-from sqlalchemy.orm import Session
+from sqlalchemy.orm import Session, sessionmaker
 from test_kafka import KAFKA, create_topic
 
 import walpost.psycopg
 import walpost.sqlalchemy
 
 DOCS = Path(__file__).parents[3] / "docs"
+
+
+def read_code(page: str, heading: str) -> str:
+    """Return the section's first code block."""
+    return re.findall(rf"^## {heading}$.*?```python(.*?)```", (DOCS / page).read_text("utf-8"), re.M | re.S)[0]
 
 
 def build_service(db: psycopg.Connection, page: str, heading: str, url: object, **names: str) -> dict[str, Any]:
@@ -29,7 +37,7 @@ def build_service(db: psycopg.Connection, page: str, heading: str, url: object, 
     base.prepare(autoload_with=engine, reflection_options={"only": ["orders", "invoice"]})
     service: dict[str, Any] = {"DATABASE_URL": url, "engine": engine}
     service |= {"Order": base.classes.orders, "Invoice": base.classes.invoice}
-    code = re.findall(rf"^## {heading}$.*?```python(.*?)```", (DOCS / page).read_text("utf-8"), re.M | re.S)[0]
+    code = read_code(page, heading)
     for old, new in names.items():
         code = code.replace(old, new)
     exec(code, service)
@@ -69,3 +77,48 @@ def test_an_order_gets_its_invoice(db: psycopg.Connection, page: str, heading: s
             tester = walpost.sqlalchemy.OutboxTester(session)
         assert tester.deliver(service["billing"], *tester.emitted()) == "apply"
     assert db.execute("table invoice").fetchall() == [(1, 100)]
+
+
+def test_flask_bills_in_the_consumers_transaction(db: psycopg.Connection) -> None:
+    from flask import Flask, has_app_context
+    from flask_sqlalchemy import SQLAlchemy
+
+    app = Flask(__name__)
+    app.config["SQLALCHEMY_DATABASE_URI"] = url_for("psycopg")
+    extension = SQLAlchemy(app)
+
+    class Invoice(extension.Model):
+        order_id = sqlalchemy.Column(sqlalchemy.Text, primary_key=True)
+        amount = sqlalchemy.Column(sqlalchemy.Integer)
+
+    db.execute("create table invoice (order_id text primary key, amount int)")
+    service: dict[str, Any] = {"app": app, "db": extension, "Invoice": Invoice}
+    exec(read_code("python.md", "Flask"), service)
+    billing = service["billing"]
+    billing._check()
+    with open_inbox(billing) as inbox, ThreadPoolExecutor(1) as thread:
+        thread.submit(receive, inbox, "1", value=b'{"amount": 100}', event_type="OrderPlaced").result()
+        receive(inbox, "2", value=b'{"amount": 100}', event_type="OrderPlaced")
+    applied = column(db, "select xmin::text from processed_events order by 1")
+    assert len(applied) == 2 and column(db, "select xmin::text from invoice order by 1") == applied
+    assert not has_app_context() and not extension.session.registry.registry
+
+    with app.app_context():
+        placed = walpost.Event.of("order", 3, "OrderPlaced", {"amount": 100})
+        assert walpost.sqlalchemy.OutboxTester(extension.session).deliver(billing, placed) == "apply"
+        assert Invoice.query.count() == 3
+
+
+def test_each_tenant_gets_its_invoice(db: psycopg.Connection) -> None:
+    service = build_service(db, "python.md", "SQLAlchemy", URL)
+    db.execute("""create schema other create table invoice (like public.invoice);
+                  create schema "In box" create table invoice (like public.invoice)""")
+    sessions = sessionmaker(service["engine"])
+    billing = walpost.sqlalchemy.Consumer(sessions, **BILLING)
+    service |= {"sessions": sessions, "billing": billing, "tenant": ContextVar("tenant")}
+    exec(read_code("python.md", "Tenants"), service | {"sqlalchemy": sqlalchemy, "text": sqlalchemy.text})
+    with open_inbox(billing) as inbox:
+        for key, tenant in ("1", "other"), ("2", "In box"):
+            receive(inbox, key, value=b'{"amount": 100}', event_type="OrderPlaced", tenant_id=tenant)
+    tables = "invoice", "other.invoice", '"In box".invoice'
+    assert [column(db, f"select order_id from {table}") for table in tables] == [[], [1], [2]]

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, overload
 from uuid import UUID
 
 from sqlalchemy import Engine
-from sqlalchemy.orm import Session, sessionmaker
+from sqlalchemy.orm import Session, scoped_session, sessionmaker
 from sqlalchemy.util import await_only, greenlet_spawn
 
 from walpost._consumer import BaseConsumer, Job, finish_all
@@ -36,12 +36,15 @@ T = TypeVar("T")
 class Consumer(BaseConsumer[[Event, S]], Generic[S]):
     """A consumer whose handlers take the event and the session. The database is an engine or a sessionmaker.
 
-    If that is asynchronous, the handlers are coroutine functions, and get an AsyncSession.
+    A function that returns a new session or a scoped session serves too.
+    If the session is asynchronous, the handlers are coroutine functions, and get an AsyncSession.
     """
 
     @overload
     def __init__(
-        self: "Consumer[Session]", database: Engine | Callable[[], Session], **options: Unpack[ConsumerOptions]
+        self: "Consumer[Session]",
+        database: Engine | Callable[[], Session | scoped_session[Any]],
+        **options: Unpack[ConsumerOptions],
     ) -> None: ...
 
     @overload
