@@ -21,6 +21,7 @@ func TestI9AdvancedIsKept(t *testing.T) {
 	dsn, s, next := twoStores(t)
 	claim(t, s, "first")
 	gap := &checkpoint.Gap{From: 0x100, To: 0x200, Reason: checkpoint.SlotMoved, PublishedBefore: "700", NotedAt: time.Date(2026, 1, 1, 0, 0, 0, 5000, time.UTC), Offsets: map[checkpoint.Partition]int64{{Topic: "t", Number: 2}: 7}}
+	gap.Promoted, gap.PromotedIn = true, "a period"
 	c := at(0x300, 2, 10)
 	save := func() {
 		t.Helper()
@@ -86,5 +87,25 @@ func TestI9AdvancedKeepsWhatTellsOfDeletions(t *testing.T) {
 		if g.Deleted == nil || *g.Deleted != want.deleted || g.CountedIn != "a life" || !g.Deletes || len(g.LastRows) != 1 || !strings.Contains(want.number, g.LastRows["public.outbox"].Column) {
 			t.Errorf("gap %d, want %+v: %+v", i, want, g)
 		}
+	}
+}
+
+// TestStatsPeriodEndsWithAReset checks that the period which a failover's comparison stores is that of the later count.
+func TestStatsPeriodEndsWithAReset(t *testing.T) {
+	t.Parallel()
+	dsn, s, _ := twoStores(t)
+	period, err := s.StatsPeriod(t.Context())
+	must.OK(t, err)
+	continues := func() bool {
+		d, err := s.Deleted(t.Context(), nil)
+		must.OK(t, err)
+		return stored.StatsPeriod(d.In).Continues(stored.StatsPeriod(period))
+	}
+	if !continues() {
+		t.Errorf("the count does not continue %q", period)
+	}
+	testkit.Exec(t, dsn, "select pg_stat_reset()")
+	if continues() {
+		t.Errorf("the count continues %q after a reset", period)
 	}
 }

@@ -227,7 +227,10 @@ func (r *checkpointRow) decode() (*Checkpoint, error) {
 		if err := json.Unmarshal([]byte(*r.AdvancedJSON), &a); err != nil {
 			return nil, err
 		}
-		c.Advanced = &Gap{From: a.From, To: a.To, Reason: SlotMoved, PublishedBefore: a.PublishedBefore, NotedAt: a.NotedAt, Offsets: offsetMap(a.Offsets), Promoted: a.Promoted}
+		c.Advanced = &Gap{
+			From: a.From, To: a.To, Reason: SlotMoved, PublishedBefore: a.PublishedBefore, NotedAt: a.NotedAt, Offsets: offsetMap(a.Offsets),
+			Promoted: a.Promoted, PromotedIn: a.PromotedIn,
+		}
 	}
 	return c, nil
 }
@@ -431,6 +434,7 @@ type advance struct {
 	NotedAt         time.Time
 	Offsets         []partitionOffset
 	Promoted        bool
+	PromotedIn      string `json:",omitempty"`
 }
 
 // NoteAdvanced stores the gap that there is if an operator or another tool has advanced the slot, while the relay
@@ -438,7 +442,7 @@ type advance struct {
 func (s *Store) NoteAdvanced(ctx context.Context, gap *Gap) error {
 	var document *string
 	if gap != nil {
-		text, err := json.Marshal(advance{gap.From, gap.To, gap.PublishedBefore, gap.NotedAt, offsetList(gap.Offsets), gap.Promoted})
+		text, err := json.Marshal(advance{gap.From, gap.To, gap.PublishedBefore, gap.NotedAt, offsetList(gap.Offsets), gap.Promoted, gap.PromotedIn})
 		if err != nil {
 			return err
 		}

@@ -119,6 +119,14 @@ func (s *Store) Deleted(ctx context.Context, tables []uint32) (d Deletions, err 
 	})
 }
 
+// StatsPeriod returns Deletions.In. Unlike Deleted, it writes nothing.
+func (s *Store) StatsPeriod(ctx context.Context) (string, error) {
+	return fetch(ctx, s, "read the period of the statistics", func(ctx context.Context, conn *pgx.Conn) (string, error) {
+		d, err := countDeletions(ctx, conn, s.slot, nil, s.lacking)
+		return d.In, err
+	})
+}
+
 // DeletedFromPolled counts the rows deleted from the table of a cursor, which need not exist. Only Rows, Cleaned and
 // Lately are meaningful. It writes nothing.
 func DeletedFromPolled(ctx context.Context, conn *pgx.Conn, cursor string, table uint32) (Deletions, error) {

@@ -83,6 +83,8 @@ type Gap struct {
 
 	// Promoted reports that the slot was found ahead of the checkpoint after a failover. Only Checkpoint.Advanced stores it.
 	Promoted bool
+	// PromotedIn is the period of the statistics that has counted the deleted rows since that failover, or empty if none is known.
+	PromotedIn string
 
 	// Lengthened makes NoteGap move the end of an open gap, and never insert one.
 	Lengthened bool

@@ -86,7 +86,7 @@ func TestWhatIsCompared(t *testing.T) {
 		{"that one was killed, too", resume{fresh: true, stored: stored("950", &checkpoint.Gap{PublishedBefore: "800"}), answer: killed}, "800"},
 	} {
 		since := ""
-		if r.beganAdvanced(&tt.session, 100) {
+		if r.beganAdvanced(t.Context(), &tt.session, 100) {
 			since = r.checkpointer.Advanced().PublishedBefore
 		}
 		if since != tt.since {

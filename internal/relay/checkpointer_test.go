@@ -177,6 +177,8 @@ func (l *left) NoteAdvanced(_ context.Context, gap *checkpoint.Gap) error {
 	return l.save
 }
 
+func (l *left) StatsPeriod(context.Context) (string, error) { return "", nil }
+
 func (l *left) Usable(context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

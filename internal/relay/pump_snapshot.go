@@ -47,6 +47,9 @@ func (p *pump) snapshot(
 	if stored != nil && stored.SystemID == history.SystemID {
 		p.term.tables.Recall(stored.Tables, p.opt.Translator.Lookup)
 	}
+	if p.term.kind == fromGap || p.term.kind == fromLoss {
+		p.term.beginAdvancedBeforeBackfill(waiting, stored, history, start)
+	}
 	if err := p.term.begin(waiting, origin{history: history, walEnd: history.LSN, stored: stored, tables: true, scan: scan}); err != nil {
 		return s.result, err
 	}

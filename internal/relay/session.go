@@ -59,7 +59,7 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 		}
 	}
 	defer t.sendWhileOpen(stream)()
-	r.attach(t, stream, begin)
+	r.attach(intake, t, stream, begin)
 	r.streamed = true
 	defer r.status.disconnected()
 	defer r.gaps.StreamBegan(0) // the next slot may be another one
@@ -80,7 +80,7 @@ func (r *Relay) session(intake, delivery context.Context, t *term) error {
 }
 
 // attach connects a new stream to the term and the other parts.
-func (r *Relay) attach(t *term, stream Stream, session *resume) {
+func (r *Relay) attach(ctx context.Context, t *term, stream Stream, session *resume) {
 	h, answer := stream.History(), session.answer
 	t.attachedAt.Store(new(r.now()))
 	r.publication.compareCatalog(stream.Published(), session)
@@ -104,7 +104,7 @@ func (r *Relay) attach(t *term, stream Stream, session *resume) {
 		r.checkpointer.TimelineChanged()
 	}
 	r.checkpointer.RepeatLostSaves(session.stored)
-	compares := r.beganAdvanced(session, h.LSN)
+	compares := r.beganAdvanced(ctx, session, h.LSN)
 	r.confirmer.Attach(stream, progress.Session{Claim: t.claim, Found: session.found, Stored: session.stored.Position(), Fresh: session.fresh, Unproven: answer.Proof})
 	r.status.connected(r.now(), h)
 	r.status.began(r.now(), session.stored)

@@ -227,7 +227,7 @@ func (s *store) NoteAdvanced(ctx context.Context, gap *checkpoint.Gap) error {
 	if gap != nil {
 		gap = &checkpoint.Gap{
 			From: gap.From, To: gap.To, Reason: checkpoint.SlotMoved, PublishedBefore: gap.PublishedBefore, NotedAt: gap.NotedAt, Offsets: maps.Clone(gap.Offsets),
-			Promoted: gap.Promoted,
+			Promoted: gap.Promoted, PromotedIn: gap.PromotedIn,
 		}
 	}
 	return s.guarded(ctx, "note an advanced slot", func() {
@@ -255,6 +255,11 @@ func (s *store) Deleted(ctx context.Context, _ []uint32) (checkpoint.Deletions, 
 		}
 		return d
 	})
+}
+
+// StatsPeriod is checkpoint.Store's.
+func (s *store) StatsPeriod(ctx context.Context) (string, error) {
+	return query(ctx, s, "read the period of the statistics", s.pg.countedIn)
 }
 
 // KeepDeleted is checkpoint.Store's.

@@ -145,6 +145,68 @@ func TestScripted(t *testing.T) {
 	}
 }
 
+// TestI9FailoverLosesAQuarantineEntry plays failovers to a standby that has a refused event's row and not its entry, and
+// whose slot a tool has advanced past the event. Further faults remove the evidence, and a gap has to cover the event.
+func TestI9FailoverLosesAQuarantineEntry(t *testing.T) {
+	t.Parallel()
+	const s, ms = time.Second, time.Millisecond
+	const committed = 19*s + 100*ms
+	failover := func(after time.Duration, kill bool) step {
+		return step{At: committed + latency/2, For: after, Kind: "restore", N: advancedSlot, Flag: kill}
+	}
+	for name, steps := range map[string][]step{
+		"the row is deleted during the comparison, and the server crashes": {
+			failover(2*s, true),
+			{At: 23 * s, Kind: "delete-rows", Flag: true},
+			{At: 23*s + 100*ms, For: s, Kind: "pg-crash"},
+		},
+		"the row is deleted, and a second failover comes before the next relay": {
+			failover(2*s, false),
+			{At: 21 * s, For: 6 * s, Kind: "outage"},
+			{At: 23 * s, Kind: "delete-rows", Flag: true},
+			{At: 24 * s, For: s, Kind: "restore", N: syncedSlot},
+		},
+		"the same relay repeats the backfill of another topic": {
+			{At: 6 * s, Kind: "topic-lost", N: 1},
+			{At: 18 * s, Kind: "recover"},
+			failover(4*s, false),
+		},
+		"the standby also lacks the relay's claim after a backfill": {
+			{At: 6 * s, Kind: "topic-lost", N: 1},
+			failover(7*s, false),
+			{At: 21 * s, Kind: "recover"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			steps = append(steps, step{At: 18 * s, For: 12 * s, Kind: "refuse"})
+			slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.At, b.At) })
+			w := bubble(t, script(steps, committed))
+			switch {
+			case len(w.failures) > 0:
+				t.Errorf("%v\n%s", w.failures[0], w.history(w.failures[0]))
+			case w.postgres.fate("large0").missed&slotAhead == 0:
+				t.Errorf("the failover has lost no entry\n%s", w.history(failure{}))
+			case *flagLog:
+				t.Log(w.history(failure{}))
+			}
+		})
+	}
+}
+
+// TestOneFailoverAsksNothing checks that a service which keeps its rows gets no gap, whether its relay goes on or is killed.
+func TestOneFailoverAsksNothing(t *testing.T) {
+	t.Parallel()
+	for _, way := range []int{syncedSlot, advancedSlot} {
+		for _, kill := range []bool{false, true} {
+			w := bubble(t, script([]step{{At: 10100 * time.Millisecond, For: 2 * time.Second, Kind: "restore", N: way, Flag: kill}}))
+			if len(w.failures) > 0 || len(w.postgres.gaps) > 0 {
+				t.Errorf("way %d, kill %t: %d gaps, failures %v\n%s", way, kill, len(w.postgres.gaps), w.failures, w.history(failure{}))
+			}
+		}
+	}
+}
+
 // TestI2SlotLostJustAfterAKafkaMove checks that the slot's gap has a beginning, without which it waits for an operator
 // while newer events flow. The judge excuses that, because the gap of the move is open too.
 func TestI2SlotLostJustAfterAKafkaMove(t *testing.T) {

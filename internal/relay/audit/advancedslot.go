@@ -10,6 +10,7 @@ import (
 	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/walpost"
+	"github.com/walpost/walpost/internal/pg/stored"
 	"github.com/walpost/walpost/internal/relay/continuity"
 	"github.com/walpost/walpost/internal/relay/health"
 	"github.com/walpost/walpost/slot/catalog"
@@ -24,6 +25,8 @@ import (
 //	nothing is missing                            it is over
 //	the same, and the application deletes rows    a warning, and it is over
 //	the same, after a failover                    a gap, and it is over
+//	nothing, but the count of deleted rows was
+//	  interrupted again since a failover          a gap, and it is over
 //	events are missing, also at a second look     a gap, and it is over
 //	the relay still catches up                    it is tried on, however long that takes
 //	a partition cannot be read now                the same
@@ -80,18 +83,26 @@ func (a *AdvancedSlot) Compare(ctx context.Context, gap checkpoint.Gap) bool {
 			a.Log.Error("the events could not be compared with Kafka", zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
 		}
 		noteGap(ctx, a.Gaps, gap, a.CheckpointOff)
-	case !a.rowsAreDeleted(ctx):
+	default:
+		a.judgeDeletions(ctx, gap)
+	}
+	return true
+}
+
+// judgeDeletions ends a comparison that has found all rows of the table in Kafka.
+func (a *AdvancedSlot) judgeDeletions(ctx context.Context, gap checkpoint.Gap) {
+	switch doubt := a.describeDeletions(ctx, gap); {
+	case doubt == "":
 		a.Log.Info("verified that the slot was not advanced before this start", zap.Stringer("checkpoint_lsn", gap.From), zap.Stringer("slot_lsn", gap.To))
 	case gap.Promoted:
 		gap.Detail = "after a failover, the slot may have passed quarantined events whose entries the standby had not received; " +
-			"Kafka has all events that remain in the table, but the table's rows get deleted"
+			"Kafka has all events that remain in the table, but " + doubt
 		noteGap(ctx, a.Gaps, gap, a.CheckpointOff)
 	default:
 		// No gap: an application that deletes its rows at once would get one with each kill.
-		a.Log.Warn("cannot determine whether the slot was advanced before this start: Kafka has all events that remain in the table, but the table's rows get deleted",
+		a.Log.Warn("cannot determine whether the slot was advanced before this start: Kafka has all events that remain in the table, but "+doubt,
 			zap.Stringer("hint", AdvancedHint))
 	}
-	return true
 }
 
 // AdvancedHint is for a start at which the relay cannot compare the events.
@@ -99,14 +110,20 @@ var AdvancedHint = problem.Do("no action is needed unless pg_replication_slot_ad
 	"since the last relay ran").
 	Or("To advance a slot, use %q, which records the change", walpost.SlotAdvance)
 
-// rowsAreDeleted says that the server has counted rows that walpost has not deleted itself.
-func (a *AdvancedSlot) rowsAreDeleted(ctx context.Context) bool {
+// describeDeletions returns why the table may lack rows of the gap that walpost has not deleted itself, or "".
+func (a *AdvancedSlot) describeDeletions(ctx context.Context, gap checkpoint.Gap) string {
 	now := a.Published()
 	if now == nil {
-		return false
+		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, continuity.StoreTimeout)
 	defer cancel()
-	d, err := a.Store.Deleted(ctx, now.OIDs())
-	return err != nil || d.Rows > 0 || d.ByOthers
+	switch d, err := a.Store.Deleted(ctx, now.OIDs()); {
+	case err != nil || d.Rows > 0 || d.ByOthers:
+		return "the table's rows get deleted"
+	// A server that has never named a period shows no interruption.
+	case gap.Promoted && d.In != gap.PromotedIn && !stored.StatsPeriod(d.In).Continues(stored.StatsPeriod(gap.PromotedIn)):
+		return "PostgreSQL's count of deleted rows was interrupted again since then"
+	}
+	return ""
 }

@@ -116,7 +116,7 @@ func (b *Prior) notOurSlot(found slot.Found) (reason, why string, err error) {
 func (b *Prior) unproven(found slot.Found) (bool, error) {
 	c := b.Stored
 	switch {
-	case b.Alone() && b.LostQuarantine == 0 && found.Slot <= max(b.MaxConfirmed, b.BackfilledTo):
+	case b.Alone() && b.LostQuarantine == 0 && !b.Claim.IsLostIn(c) && found.Slot <= max(b.MaxConfirmed, b.BackfilledTo):
 		// It was this process, or it has read all rows since. A backfill's claim alone says nothing of the slot.
 		return false, nil
 	case c.SavedAt.IsZero(): // a checkpoint that was upgraded from version 1
@@ -143,6 +143,17 @@ func createdAfterPromotion(timeline int32, found slot.Found) (promoted pglogrepl
 	}
 	promoted, ok, err := found.Ended(timeline)
 	return promoted, err == nil && ok && found.Slot > promoted, err
+}
+
+// promotedTwice reports whether the server descends from a timeline that is newer than the given one. Their numbers do not
+// show that, because a promotion skips those that the archive has.
+func promotedTwice(timeline int32, found slot.Found) (bool, error) {
+	for between := timeline + 1; timeline > 0 && between < found.Timeline; between++ {
+		if _, ancestor, err := found.Ended(between); ancestor || err != nil {
+			return ancestor, err
+		}
+	}
+	return false, nil
 }
 
 // pastPromotion describes such a slot.

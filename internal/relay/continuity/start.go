@@ -58,6 +58,12 @@ func (c *Claim) IsSupersededIn(stored *checkpoint.Checkpoint) bool {
 	return c != nil && stored != nil && (stored.Epoch > c.Epoch || stored.Epoch == c.Epoch && stored.Owner != c.Instance)
 }
 
+// IsLostIn reports whether a checkpoint is older than the claim. The database may then lack quarantine entries of
+// earlier claims, which the store does not look for. The claim may be nil.
+func (c *Claim) IsLostIn(stored *checkpoint.Checkpoint) bool {
+	return c != nil && stored.Epoch < c.Epoch
+}
+
 // Transaction identifies a transaction in every replay of the same WAL.
 type Transaction struct {
 	Commit pglogrepl.LSN
@@ -86,6 +92,8 @@ type Start struct {
 	// MaybeAdvanced says that the slot is ahead of the checkpoint, and only a comparison with Kafka
 	// shows whether a relay moved it there.
 	MaybeAdvanced bool
+	// PromotedTwice says, with MaybeAdvanced, that a timeline lies between the checkpoint's and the server's.
+	PromotedTwice bool
 }
 
 // StartOverError says that the slot does not continue where this process was. The relay ends its term
@@ -137,6 +145,15 @@ func (b *Prior) Decide(found slot.Found) (Start, error) {
 	if b.SystemID != "" {
 		return b.reconnect(found)
 	}
+	start, err := b.firstSession(found)
+	if err == nil && start.MaybeAdvanced {
+		start.PromotedTwice, err = promotedTwice(b.Stored.Timeline, found)
+	}
+	return start, err
+}
+
+// firstSession is Decide for a process that starts from the database's knowledge.
+func (b *Prior) firstSession(found slot.Found) (Start, error) {
 	own := Start{From: found.Slot}
 	c := b.Stored
 	switch {
@@ -276,8 +293,20 @@ func (b *Prior) gapKnown(found slot.Found) bool {
 	return slices.ContainsFunc(b.Stored.Gaps, ReachesSlot) || b.GapEnd > 0 && b.GapEnd == found.Slot
 }
 
+// IsAheadWithoutGap reports whether a slot has passed the checkpoint, and no open gap covers all events in between.
+func IsAheadWithoutGap(c *checkpoint.Checkpoint, slotAt pglogrepl.LSN) bool {
+	from := max(c.LSN, c.Began)
+	return from > 0 && slotAt > from && !slices.ContainsFunc(c.Gaps, func(g checkpoint.Gap) bool {
+		return ReachesSlot(g) || g.To >= slotAt && !g.Only && !isOfKafka(g)
+	})
+}
+
 // ReachesSlot reports whether a gap covers the events up to the slot, wherever that is. A gap for what Kafka
 // has lost does not: it may concern only some topics, and an operator gives it up without regard to the slot.
 func ReachesSlot(g checkpoint.Gap) bool {
-	return OpenEnded(g) && g.Reason != checkpoint.KafkaLost && g.Reason != checkpoint.AnotherKafka
+	return OpenEnded(g) && !isOfKafka(g)
+}
+
+func isOfKafka(g checkpoint.Gap) bool {
+	return g.Reason == checkpoint.KafkaLost || g.Reason == checkpoint.AnotherKafka
 }

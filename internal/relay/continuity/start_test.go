@@ -108,6 +108,17 @@ func TestI9WhereASessionBegins(t *testing.T) {
 		{name: "an older release left it, the slot is too far", before: Prior{Stored: stored(0x100)}, found: with(found(0x101+formerAhead), func(f *slot.Found) { f.WALEnd = f.Slot }), want: Start{From: 0x101 + formerAhead}, gap: checkpoint.SlotMoved},
 		{name: "promoted, and the claim did not come along", before: Prior{Stored: ahead(0x100, 0)}, found: with(found(0x5000), synced), want: Start{From: 0x5000, MaybeAdvanced: true}},
 		{name: "promoted, the slot came along", before: Prior{Stored: stored(0x100)}, found: with(found(0x5000), synced), want: Start{From: 0x5000, MaybeAdvanced: true}},
+		{
+			name: "promoted twice", before: Prior{Stored: stored(0x100)}, found: with(found(0x5000), func(f *slot.Found) { f.Timeline, f.Synced = 3, true }),
+			want: Start{From: 0x5000, MaybeAdvanced: true, PromotedTwice: true},
+		},
+		{
+			name: "promoted once, past a timeline that the archive has", before: Prior{Stored: stored(0x100)}, want: Start{From: 0x5000, MaybeAdvanced: true},
+			found: with(found(0x5000), func(f *slot.Found) {
+				f.Timeline, f.Synced = 3, true
+				f.Ended = func(timeline int32) (pglogrepl.LSN, bool, error) { return 0x5000, timeline == 1, nil }
+			}),
+		},
 		{name: "promoted, and a copy of the slot is as far as the old relay", before: Prior{Stored: ahead(0x100, 0x80)}, found: with(found(0x180), promoted), want: Start{From: 0x180, MaybeAdvanced: true}},
 		{name: "promoted, and the slot may have been made on the standby", before: Prior{Stored: ahead(0x100, 0)}, found: with(found(0x180), promoted), want: Start{From: 0x180}, gap: checkpoint.SlotMissing},
 		{name: "promoted, and a relay that read from a standby of the old primary has written the checkpoint", before: Prior{Stored: stored(0x6000)}, found: with(found(0x100), promoted), want: Start{From: 0x5000, Delivered: true}},

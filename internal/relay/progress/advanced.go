@@ -19,24 +19,26 @@ type advanced struct {
 	kept bool            // the stored checkpoint has it
 }
 
-// is reports whether the check is that of a gap, so that the slot was not moved since.
+// is reports whether the check is that of a gap, so that neither the slot nor the server has changed since.
 func (a *advanced) is(gap checkpoint.Gap) bool {
-	return a.gap != nil && a.gap.To == gap.To && a.gap.NotedAt.Equal(gap.NotedAt)
+	return a.gap != nil && a.gap.To == gap.To && a.gap.NotedAt.Equal(gap.NotedAt) && a.gap.Promoted == gap.Promoted
 }
 
-// Beginning says where a session begins in relation to the checkpoint.
+// Beginning says where a session or a backfill finds the slot in relation to the checkpoint.
 type Beginning struct {
 	Stored   *checkpoint.Checkpoint // may be nil
 	At       pglogrepl.LSN
 	Timeline int32
 	// MaybeAdvanced is that of continuity.Start.
 	MaybeAdvanced bool
+	// PromotedTwice reports that another server was the primary between the checkpoint's and this one.
+	PromotedTwice bool
 	// AfterOthers reports that another relay may have run since this one's last session.
 	AfterOthers bool
 }
 
-// BeginAdvanced reports whether a session has a slot to check. Call it before the session can write the checkpoint.
-func (c *Checkpointer) BeginAdvanced(b Beginning) bool {
+// BeginAdvanced reports whether there is a slot to check. Call it before the session or backfill can write the checkpoint.
+func (c *Checkpointer) BeginAdvanced(ctx context.Context, b Beginning) bool {
 	c.writeLock.Lock()
 	defer c.writeLock.Unlock()
 	left := b.Stored
@@ -53,12 +55,32 @@ func (c *Checkpointer) BeginAdvanced(b Beginning) bool {
 		gap.To = b.At
 		// A standby that has a parked position also has everything that its relay wrote.
 		promoted := left.Timeline != 0 && left.Timeline != b.Timeline && !continuity.IsParkedAfter(left.LSN, b.At)
-		gap.Promoted = gap.Promoted || promoted
+		if promoted && !gap.Promoted {
+			gap.Promoted = true
+			gap.PromotedIn = c.periodSinceFailover(ctx, b)
+		}
 		c.advanced = advanced{gap: &gap}
 	case left.Advanced != nil && c.advanced.gap == nil:
 		c.advanced = advanced{gap: left.Advanced, kept: true}
 	}
 	return c.advanced.gap != nil
+}
+
+// periodSinceFailover returns checkpoint.Gap.PromotedIn for a checkpoint that has no record of the failover. The caller holds writeLock.
+func (c *Checkpointer) periodSinceFailover(ctx context.Context, b Beginning) string {
+	if pending := c.advanced.gap; pending != nil && pending.Promoted {
+		return pending.PromotedIn
+	}
+	if b.PromotedTwice {
+		return "" // the server in between has taken its count along
+	}
+	ctx, cancel := context.WithTimeout(ctx, continuity.StoreTimeout)
+	defer cancel()
+	period, err := c.opt.Store.StatsPeriod(ctx)
+	if err != nil {
+		c.log.Warn("cannot count deleted rows after the failover", zap.Error(err), zap.Stringer("hint", health.RemedyOf(err)))
+	}
+	return period
 }
 
 // Advanced returns the gap of the pending check, or nil.

@@ -26,6 +26,7 @@ type Store interface {
 	Hidden(context.Context) (checkpoint.Hidden, error)
 	StandbysNeed(context.Context) (pglogrepl.LSN, error)
 	NoteAdvanced(context.Context, *checkpoint.Gap) error
+	StatsPeriod(context.Context) (string, error)
 }
 
 // Kafka is the part of sink.Kafka that this package uses.
