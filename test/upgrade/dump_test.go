@@ -3,6 +3,7 @@ package upgrade
 import (
 	"encoding/json"
 	"flag"
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -77,8 +78,11 @@ func (s *site) restore(old storedFormat) {
 	must.OK(t, err)
 	s.exec(`update walpost.checkpoint set system_identifier = (select system_identifier from pg_control_system()),
 		lsn = (select confirmed_flush_lsn from pg_replication_slots where slot_name = slot), kafka_cluster = '` + cluster.ClusterID + `'`)
-	if old != storedFormats[0] {
-		s.exec(relocate)
+	switch {
+	case old.current:
+		s.exec(fmt.Sprintf(relocate, "last_transactions = '{}', last_rows = '{}', counted_tables = null"))
+	case old != storedFormats[0]:
+		s.exec(fmt.Sprintf(relocate, "recent = '{}'"))
 	}
 	testkit.Exec(t, s.admin, rows[checkpointed:]...)
 
@@ -101,8 +105,9 @@ func (s *site) restore(old storedFormat) {
 
 // relocate replaces the values of version 2 that only hold on the servers where the dump was made:
 // transaction ids, OIDs, statistics, and the ids of the producer and the topic. With the dump's database id, two sites would be clones.
+// Its argument resets the latest transactions and rows, whose columns depend on the format.
 const relocate = `
 update walpost.checkpoint set written_by = pg_current_xact_id(), published_before = pg_current_xact_id(), next_before = null, next_lsn = null, newer_before = null,
-  publication = '', tables = array['outbox_events'::regclass::oid || ' public.outbox_events'], recent = '{}', deleted = null, counted_in = '', producers = '{}',
+  publication = '', tables = array['outbox_events'::regclass::oid || ' public.outbox_events'], %s, deleted = null, counted_in = '', producers = '{}',
   database_id = left(md5('{name}'), 12);
 update walpost.checkpoint_offset set topic_id = null`
