@@ -1,8 +1,8 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"strings"
 )
 
@@ -82,7 +82,7 @@ func (c *Consumer) retry(ctx context.Context, h anyHandler) (ResumeReport, error
 	for _, key := range due {
 		r := release{consumer: c, handler: h, aggregate: key, report: &report, withFailed: true}
 		releaseErr := r.run(ctx)
-		err = errors.Join(err, releaseErr)
+		err = cmp.Or(err, releaseErr) // in an outage, all aggregates have the same error
 		if releaseErr != nil && c.exec(ctx, "check the connection", "select 1") != nil {
 			break // the other aggregates would fail too
 		}
