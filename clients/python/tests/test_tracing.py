@@ -37,6 +37,10 @@ def test_a_trace_continues_in_retries_and_new_events(
         (1, 2, trace.SpanKind.CONSUMER)
     }
     assert (spans[0].status.is_ok, spans[-1].status.is_ok) == (False, True)
+    assert (spans[0].name, [link.context.span_id for link in spans[0].links]) == ("process orders", [2])
+    names = ["messaging.operation.name", "messaging.destination.partition.id", "messaging.kafka.offset", "error.type"]
+    assert [spans[0].attributes.get(name) for name in names] == ["process", "0", 0, "AssertionError"]
+    assert [spans[-1].attributes.get(name) for name in names] == ["process", None, None, None]
     [created] = framework.tester().emitted()
     assert (created.traceparent, created.tracestate) == (f"00-{1:032x}-{spans[-1].context.span_id:016x}-01", "a=b")
 

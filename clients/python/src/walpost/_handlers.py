@@ -9,7 +9,7 @@ from walpost._database import Database, Handler
 from walpost._errors import logger
 from walpost._event import Event
 from walpost._payloads import Decoder
-from walpost._tracing import handler_span
+from walpost._tracing import Place, handler_span
 
 # Such a result stands for work that has not run, and would be outside the transaction.
 _LAZY_RESULTS = (inspect.isawaitable, inspect.isasyncgen, inspect.isgenerator)
@@ -68,7 +68,7 @@ class Handlers:
         """Report whether a handler has the event's type, with any schema version."""
         return bool(self._get_versions(event))
 
-    def call(self, database: Database, event: Event) -> None:
+    def call(self, database: Database, event: Event, place: Place | None = None) -> None:
         """Call the event's handler. An event without one fails, because only the database may ignore it."""
         versions = self._get_versions(event)
         if not versions and not event.type:
@@ -78,7 +78,7 @@ class Handlers:
         route = versions.get(event.schema_version)
         if route is None:
             raise LookupError(f"no handler reads schema version {event.schema_version} of {event.type!r}")
-        with handler_span(self._group, event):
+        with handler_span(self._group, event, place):
             if route.decode is not None:
                 vars(event)["payload"] = route.decode(event.value)
             result = database.call(route.handler, event)

@@ -3,7 +3,7 @@
 import threading
 import time
 import traceback
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from typing import NamedTuple
 from uuid import UUID
@@ -15,6 +15,7 @@ from walpost._functions import Delivery, Functions, Record
 from walpost._handlers import Handlers
 from walpost._metrics import Metrics
 from walpost._settings import Settings
+from walpost._tracing import Place
 
 # These are in seconds.
 _THIRD_ATTEMPT_WITHIN = 2
@@ -22,7 +23,7 @@ _LONGEST_BATCH = 5  # a batch of unexpectedly slow handlers must not keep its lo
 _TRACEBACK_INTERVAL = 60
 
 # When each kind of error last had its traceback logged.
-_traced_at: dict[Hashable, float] = {}
+_traced_at: dict[object, float] = {}
 
 Connect = Callable[[], AbstractContextManager[Database]]
 
@@ -65,7 +66,8 @@ class Inbox:
         began = time.monotonic()
         attempts = 0
         retried = None
-        while isinstance(result := self._attempt(lambda sql: sql.receive_one(position, record)), Failure):
+        place = (record.partition, record.offset)
+        while isinstance(result := self._attempt(lambda sql: sql.receive_one(position, record), place), Failure):
             if self._is_outage(result.error) or self._stop.is_set():
                 raise result.error
             attempts += 1
@@ -92,12 +94,12 @@ class Inbox:
             sql = self.sql
             with sql.database.transaction(), sql.keeping_transaction():
                 deliveries = sql.receive_batch(position, records)
-                for delivery in deliveries:
+                for delivery, record in zip(deliveries, records, strict=True):
                     if self._stop.is_set() or time.monotonic() - began > _LONGEST_BATCH:
                         raise TimeoutError("the consumer is stopping, or the batch takes too long")
                     if delivery.outcome == "apply" and delivery.event is not None:
                         sql.database.clear()
-                        self._handlers.call(sql.database, delivery.event)
+                        self._handlers.call(sql.database, delivery.event, (record.partition, record.offset))
                         handled += 1
         except Exception as error:
             logger.info("Consumer %s repeats a batch one by one: %s", self._settings.group, describe(error))
@@ -116,7 +118,7 @@ class Inbox:
         The event backs off at any failure, or one that always times out would block the other retries.
         """
         began = time.monotonic()
-        result = self._attempt(lambda sql: sql.retry_one(due))
+        result = self._attempt(lambda sql: sql.retry_one(due), None)
         if isinstance(result, Failure):
             with self.sql.database.transaction():
                 self._park(result, None)
@@ -126,7 +128,7 @@ class Inbox:
             self._report(result, time.monotonic() - began)
         return result
 
-    def _attempt(self, query: Callable[[Functions], Delivery | None]) -> Delivery | Failure | None:
+    def _attempt(self, query: Callable[[Functions], Delivery | None], place: Place | None) -> Delivery | Failure | None:
         """Run the query and its event's handler in one transaction. A failure outside the handler is raised."""
         sql = self.sql
         handled = None
@@ -135,7 +137,7 @@ class Inbox:
                 delivery = query(sql)
                 if delivery is not None and delivery.outcome == "apply" and delivery.event is not None:
                     handled = delivery.event
-                    self._handlers.call(sql.database, handled)
+                    self._handlers.call(sql.database, handled, place)
                     sql.database.probe()
         except Exception as error:
             if handled is None:

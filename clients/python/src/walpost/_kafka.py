@@ -1,5 +1,6 @@
 """A consumer's Kafka clients. Every method can block. Only a consumer that runs imports this module."""
 
+import struct
 import threading
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -100,6 +101,14 @@ class Client:
             headers = cast(Headers, message.headers() or [])
             records.append(Record(*place, message.key(), message.value(), headers, message.timestamp()[1]))
         return records, has_failed
+
+    def has_joined_silently(self) -> bool:
+        """Report whether this is a member under the protocol "consumer", which announces no empty assignment."""
+        if {**_DEFAULT_CONFIG, **self._settings.kafka}.get("group.protocol") != "consumer":
+            return False
+        # Only this serialized form has the member's epoch, which is positive while the group has accepted it.
+        magic, epoch = struct.unpack_from("=7si", self._kafka.consumer_group_metadata())
+        return bool(magic == b"CGMDv2:" and epoch > 0)
 
     def fetch_starts(self, keys: Collection[Key]) -> dict[Key, tuple[int, str, int]]:
         """Return each partition's committed offset, that commit's metadata, and the earliest offset."""

@@ -18,7 +18,7 @@ from walpost._settings import Settings
 from walpost._stored_types import StoredTypes
 
 if TYPE_CHECKING:
-    from walpost._kafka import Client, Inspector, Key
+    from walpost._kafka import Inspector, Key
 
 # Offload calls a function that blocks, with its arguments. A task passes it to a thread, and a thread just calls it.
 Offload = Callable[..., Any]
@@ -179,7 +179,7 @@ class Reader:
         self._earliest.clear()
         try:
             records, has_failed = self._kafka.fetch(max(_FETCH_SIZE, self._batch_size) if is_idle else 1, is_idle)
-            if records:
+            if records or self._is_spare_member():
                 self.blocked_since.pop("group", None)
             if has_failed:
                 self._note_refusal()
@@ -197,6 +197,13 @@ class Reader:
             if (key := (record.topic, record.partition)) in open_keys:
                 self._fetched.setdefault(key, deque()).append(record)
         self._poll_at = time.monotonic() + _POLL_INTERVAL
+
+    def _is_spare_member(self) -> bool:
+        """Report whether a reader that was refused has joined its group since, and has got no partition."""
+        since = self.blocked_since.get("group")
+        if since is None or self.partitions or time.monotonic() < since + _CHECK_INTERVAL:  # leaving takes a moment
+            return False
+        return self._kafka.has_joined_silently()
 
     def _pass_markers(self) -> None:
         """Note how far the client has read in each partition without finding a record."""
