@@ -101,6 +101,8 @@ func TestQuarantineFullOfMessages(t *testing.T) {
 	flags := []string{"--quarantine-max-events", "5", "--quarantine-topic-missing-after", "1s"}
 	r := o.runDebezium(connector, worker, flags...)
 	r.awaitReady()
+	o.debeziumRows(1, 1, 1) // a topic is quarantined only while another one works
+	o.awaitCount("order", 1)
 	emit := func() { o.exec(`select pg_logical_emit_message(true, 'tool', 'x') from generate_series(1, 5)`) }
 	emit()
 	o.awaitQuarantined("topic", 5)
