@@ -127,7 +127,7 @@ func (r retained) card() g.Node {
 func (v *view) quarantine() g.Node {
 	q := v.Quarantine
 	switch {
-	case q == nil && v.Unreachable:
+	case q == nil && (v.Unreachable || v.Outdated):
 		return note(g.Text("Unknown."))
 	case q == nil:
 		return note(g.Text("Empty."))
@@ -149,7 +149,7 @@ func (v *view) quarantine() g.Node {
 
 func (v *view) gaps() g.Node {
 	switch {
-	case len(v.Gaps) == 0 && v.Unreachable:
+	case len(v.Gaps) == 0 && (v.Unreachable || v.Outdated):
 		return note(g.Text("Unknown."))
 	case len(v.Gaps) == 0:
 		return note(g.Text("None detected."))

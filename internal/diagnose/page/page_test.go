@@ -111,11 +111,12 @@ func TestCommandsAreCode(t *testing.T) {
 // TestGapsAreUnknownWithoutPostgres checks that the page does not report an absence of gaps that it could not read.
 func TestGapsAreUnknownWithoutPostgres(t *testing.T) {
 	t.Parallel()
-	var none, unread strings.Builder
+	var none, unread, outdated strings.Builder
 	must.OK(t, (&view{}).gaps().Render(&none))
 	must.OK(t, (&view{Unreachable: true}).gaps().Render(&unread))
-	if none.String() == unread.String() {
-		t.Errorf("with and without PostgreSQL, the page shows %s", &none)
+	must.OK(t, (&view{Outdated: true}).gaps().Render(&outdated))
+	if none.String() == unread.String() || none.String() == outdated.String() {
+		t.Errorf("although it cannot read the gaps, the page shows %s", &none)
 	}
 }
 

@@ -23,6 +23,7 @@ type view struct {
 	Name, Version string
 	At            time.Time
 	Unreachable   bool
+	Outdated      bool // the tables need a migration, so their contents are unknown
 	Maintenance   *checkpoint.Maintenance
 
 	Received, Published string // rates; empty: this instance has no stream
@@ -57,7 +58,7 @@ func (p *Page) newView(f *diagnose.Facts) *view {
 	}
 	v := &view{
 		Report: diagnose.Diagnose(f), Name: f.Name, Version: p.version, At: time.Now(), Unreachable: f.Unreachable != nil, Maintenance: f.Maintenance,
-		Received: received, Published: published, Retained: retainedOf(f), Instances: f.Replicas(), flags: p.flags,
+		Received: received, Published: published, Outdated: f.Schema.Outdated(), Retained: retainedOf(f), Instances: f.Replicas(), flags: p.flags,
 	}
 	v.Findings = slices.Concat(v.Findings[:min(len(v.Findings), mostRows)], v.Notes)
 	v.Charts = []chart{
