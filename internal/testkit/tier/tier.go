@@ -7,10 +7,11 @@ package tier
 
 import (
 	"os"
+	"slices"
 	"testing"
 )
 
-// Env is the variable that enables tier 2 when it is not empty.
+// Env is the variable that enables tier 2. Its value is the name of one shard, or 1 for all.
 const Env = "WALPOST_TEST_LONG"
 
 // Shard is a part of tier 2 that takes at most 15 minutes on two cores.
@@ -41,11 +42,21 @@ const (
 	Soak       Shard = "soak"       // millions of events with cleanup, and a lost slot among them
 )
 
-// Long skips the test unless tier 2 is enabled.
+// shards are the names that Env accepts.
+var shards = []Shard{
+	Core, Gaps, Postgres, Failover, Kafka, Brokers, Partitions, Commands, Sources, Stalls, Limits,
+	Timing, Chaos, Compatible, Clients, Packages, Builds, Upgrade, Recipes, Routine, Soak,
+}
+
+// Long skips the test unless its shard is enabled. It fails the test if Env names no shard.
 func Long(t testing.TB, shard Shard) {
 	t.Helper()
-	if !Enabled() {
-		t.Skipf("tier 2: run \".ci/run long %s\", or set %s=1", shard, Env)
+	chosen := Shard(os.Getenv(Env))
+	if Enabled() && chosen != "1" && !slices.Contains(shards, chosen) {
+		t.Fatalf("%s=%s: the value must be 1 or one of %v", Env, chosen, shards)
+	}
+	if !Enabled() || chosen != "1" && chosen != shard {
+		t.Skipf("tier 2: run \".ci/run long %s\", or set %s=%[1]s", shard, Env)
 	}
 }
 
