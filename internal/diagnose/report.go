@@ -231,7 +231,7 @@ func (f *Facts) GapExtent(g checkpoint.Gap) string {
 		text = "backfill complete (" + words.Plural(g.Backfill.Events, "event") + " published)"
 	} else if g.Backfill.Published {
 		text = "possibly events that the backfill could not find"
-	} else if e, counted := f.Exposed[g.ID]; counted {
+	} else if e, counted := f.Exposed[g.ID]; counted && g.Reason != checkpoint.RowsDeleted { // the remaining rows do not bound the deleted ones
 		if text = "up to " + words.Plural(e.Rows, "event"); !e.First.IsZero() {
 			text += " written from " + words.Stamp(e.First) + " to " + words.Stamp(e.Last)
 		} else if e.Rows == 0 {

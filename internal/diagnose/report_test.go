@@ -76,6 +76,17 @@ func holdOf(err *client.Error) Hold {
 	return Hold{Topic: ClippedText(err.Topic), Reason: err.Verdict.Reason, Detail: new(err.Error()), Hint: ClippedText(problem.Hint(err)), Class: err.Verdict.Class.String(), Since: earlier}
 }
 
+// TestDeletedRowsHaveNoUpperBound checks that the rows written after a TRUNCATE do not pass for the size of its loss.
+func TestDeletedRowsHaveNoUpperBound(t *testing.T) {
+	t.Parallel()
+	f := &Facts{Exposed: map[int64]Exposure{1: {Rows: 5}}}
+	for reason, wantCount := range map[string]bool{checkpoint.SlotMissing: true, checkpoint.RowsDeleted: false} {
+		if got := f.GapExtent(checkpoint.Gap{ID: 1, Reason: reason}); strings.Contains(got, "5") != wantCount {
+			t.Errorf("%s: got %q, want the count of rows: %t", reason, got, wantCount)
+		}
+	}
+}
+
 func TestDiagnose(t *testing.T) {
 	t.Parallel()
 	missing := &client.Error{Topic: "orders", Partition: -1, Verdict: client.Verdict{Class: sink.Permanent, Reason: sink.TopicMissing, Hint: problem.Plain("create topic orders; or set topics.create")}}
