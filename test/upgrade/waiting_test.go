@@ -116,6 +116,18 @@ func TestWaitingRelayGuardsTheWAL(t *testing.T) {
 	wantOnceInOrder(t, "Kafka", s.inKafka(), written)
 }
 
+// TestReleaseAwaitsMigration checks that the guard keeps WAL whose gap it cannot record, and names the remedy.
+func TestReleaseAwaitsMigration(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, true)
+	s.restore(beforeConversion)
+	s.exec("select pg_logical_emit_message(true, 'filler', repeat('x', 3 << 20))")
+	s.wantAdviceToInit(3, "guard", []string{"--once", "--guard-on-critical", "release", "--guard-wal-budget", "2MiB"})
+	if !s.holds("confirmed_flush_lsn = lsn from pg_replication_slots join walpost.checkpoint on slot = slot_name") {
+		t.Error("the slot was advanced")
+	}
+}
+
 func (s *site) awaitReason(r *relaytest.Relay, reason string) {
 	s.t.Helper()
 	r.Await("the reason "+reason, func() bool {

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/walpost/walpost/checkpoint"
 	"github.com/walpost/walpost/internal/base/cli"
 	"github.com/walpost/walpost/internal/base/problem"
 	"github.com/walpost/walpost/internal/base/words"
@@ -16,6 +17,7 @@ import (
 	"github.com/walpost/walpost/internal/config"
 	"github.com/walpost/walpost/internal/diagnose"
 	"github.com/walpost/walpost/internal/diagnose/status"
+	"github.com/walpost/walpost/internal/pg"
 	"github.com/walpost/walpost/internal/relay/guard"
 	"github.com/walpost/walpost/slot"
 )
@@ -67,6 +69,13 @@ func (r *slotRun) watch(ctx context.Context, once bool) error {
 func (r *slotRun) release(ctx context.Context, v *guard.Verdict) error {
 	if err := r.idle(ctx); err != nil {
 		return err
+	}
+	schema, err := checkpoint.ReadSchema(ctx, r.Conn)
+	if err != nil {
+		return pg.Describe(err)
+	}
+	if err := schema.CheckRelay(); err != nil { // the gap cannot be recorded
+		return &problem.Error{Code: cli.Findings, Err: fmt.Errorf("%s; the WAL was not released: %w", diagnose.WALText(r.info, v), err), Fix: problem.RemedyOf(err)}
 	}
 	exit := func(err error) error {
 		if why, refused := errors.AsType[guard.Refusal](err); refused {
