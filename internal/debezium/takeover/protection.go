@@ -52,7 +52,7 @@ func protect(ctx context.Context, conn *pgx.Conn, store *checkpoint.Store) (Prot
 		}
 		p.Statements = append(append(p.Statements, checkpoint.Statements()...), checkpoint.Grants(role)...)
 	case !current:
-		p.Text = "the checkpoint tables are outdated: " + lostProtection
+		p.Text = "the checkpoint tables are outdated: walpost may not publish until init has upgraded them"
 		p.Statements = checkpoint.Upgrade()
 	case !rights:
 		p.Text = "the role " + role + " lacks write privileges on the checkpoint tables: " + lostProtection
