@@ -111,7 +111,7 @@ func invariantO6Killed(b *bench, v variant) error {
 		killed = true
 		_ = tx.Conn().PgConn().Conn().Close()
 		_, err := tx.Exec(ctx, "select 1")
-		return err
+		return Outage(err) // a killed process makes no further attempt
 	}
 	for range 3 {
 		if v.process(b, c, m, handler) == nil {
