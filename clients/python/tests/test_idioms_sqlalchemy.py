@@ -180,6 +180,14 @@ def commit_on_the_connection(session: Session, number: int) -> None:
     session.close()
 
 
+@idioms.add(parked="ended its transaction")
+def commit_on_the_drivers_connection(session: Session, number: int) -> None:
+    raw = session.connection().connection
+    raw.cursor().execute(f"insert into item values ({number})")
+    raw.commit()
+    session.add(Audit(id=number))
+
+
 @idioms.add(excepted=Excepted.COMMIT_SHOWS_NOTHING)
 def commit_and_then_call_a_worker(session: Session, number: int) -> None:
     session.add(Item(id=number))

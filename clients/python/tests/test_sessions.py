@@ -5,6 +5,7 @@ import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from contextvars import ContextVar
 
 import psycopg
 import pytest
@@ -147,6 +148,29 @@ def test_an_engine_for_each_session_still_writes_in_the_consumers_transaction(db
     with open_inbox(billing) as inbox:
         receive(inbox, "1")
     assert column(db, "select xmin::text from effect") == column(db, "select xmin::text from processed_events")
+
+
+@pytest.mark.parametrize("follows_hint", [False, True])
+def test_a_factory_cannot_choose_the_tenant(db: psycopg.Connection, follows_hint: bool) -> None:
+    db.execute("create schema other create table effect (like public.effect)")
+    engine = sqlalchemy.create_engine(url_for("psycopg"), poolclass=sqlalchemy.NullPool)
+    tenant = ContextVar("tenant", default="public")
+    scoped = scoped_session(lambda: Session(engine.execution_options(schema_translate_map={None: tenant.get()})))
+    billing = walpost.sqlalchemy.Consumer(scoped, **BILLING)
+
+    @billing.on("Placed")
+    def add(event: Event, session: Session) -> None:
+        tenant.set(event.aggregate_id)
+        if follows_hint:
+            session.connection(execution_options={"schema_translate_map": {None: tenant.get()}})
+        scoped.add(Effect(id=event.aggregate_id))
+
+    with open_inbox(billing) as inbox:
+        receive(inbox, "other")
+        receive(inbox, "public")
+    assert column(db, "select id from public.effect") == ["public"]
+    assert column(db, "select id from other.effect") == (["other"] if follows_hint else [])
+    assert column(db, FAILED) == ([] if follows_hint else ["other"])
 
 
 def test_two_running_handlers_cannot_share_a_scope(db: psycopg.Connection, sessions: sessionmaker[Session]) -> None:

@@ -144,7 +144,8 @@ class SessionDatabase(Database):
     def _invoke(self, handler: Handler, event: Event) -> object:
         connection = self._connection
         # A commit would record the event as applied before its handler has finished.
-        vars(connection)["commit"] = self._refuse
+        raw = connection.connection
+        vars(connection)["commit"] = vars(raw)["commit"] = self._refuse
         _handling[connection] = self
         try:
             if connection.dialect.is_async:
@@ -152,14 +153,14 @@ class SessionDatabase(Database):
             return self._run_handler(handler, event)
         finally:
             self._running = None
-            del vars(connection)["commit"], _handling[connection]
+            del vars(connection)["commit"], vars(raw)["commit"], _handling[connection]
 
     def _run_handler(self, handler: Handler, event: Event) -> object:
         def handle(session: object) -> object:
             result = handler(event, session)
             return await_only(result) if self._connection.dialect.is_async and inspect.isawaitable(result) else result
 
-        joined = self._running = JoinedSession(create_session(self._factory), self._connection, self._require_open)
+        joined = self._running = JoinedSession(self._factory, self._connection, self._require_open)
         result = joined.run(handle)
         self._finished.append(joined)
         self._has_begin_hooks |= joined.has_begin_hooks

@@ -18,7 +18,7 @@ from sqlalchemy.util import immutabledict
 
 from walpost._errors import logger
 from walpost.sqlalchemy._binds import find_writer
-from walpost.sqlalchemy._sessions import NewSession
+from walpost.sqlalchemy._sessions import Factory, create_session
 
 # The sessions whose handler is running. They are in a transaction even before they have begun.
 handlers_sessions: WeakSet[Session] = WeakSet()
@@ -48,9 +48,11 @@ class JoinedSession:
     require_open fails unless the consumer's transaction can continue.
     """
 
-    def __init__(self, new: NewSession, connection: Connection, require_open: Callable[[], None]) -> None:
-        session = self._session = new.sync
-        self._new = new
+    def __init__(self, factory: Factory, connection: Connection, require_open: Callable[[], None]) -> None:
+        self._factory = factory
+        self._new = create_session(factory)
+        session = self._session = self._new.sync
+        self._first_target = _get_target(session)
         self._connection = connection
         self._require_open = require_open
         self._ask = session.get_bind
@@ -207,9 +209,22 @@ class JoinedSession:
         if connection is self._connection and transaction.parent is None:
             self._has_begun = True
             self.has_begin_hooks |= bool(listeners or self._writer.dispatch.begin)
-            _refuse_early_hooks(self._writer, self._first_context)
+            if not _has_same_values(self._first_context, copy_context()):
+                _refuse_early_hooks(self._writer, self._first_context)
+                self._refuse_early_session()
             self._writer.dispatch.begin(connection)  # its first call came before the handler chose a tenant
         listeners(session, transaction, connection)
+
+    def _refuse_early_session(self) -> None:
+        """Fail if the factory would choose another database or schema with the variables that the handler has set."""
+        wanted = _get_target(copy_context().run(create_session, self._factory).sync)
+        used = self._connection.engine.url, self._connection.get_execution_options().get("schema_translate_map")
+        if wanted not in (self._first_target, used):
+            raise RuntimeError(
+                "the session's factory has run before the handler chose its tenant: "
+                "call session.connection(execution_options=...) with the schema_translate_map in the handler, "
+                "or choose the engine in the session's get_bind"
+            )
 
     def _commit(self, listeners: Any, session: Session) -> None:
         if session.in_nested_transaction():
@@ -277,11 +292,16 @@ def _to_write(mapper: Any, clause: Any) -> Update | None:
     return tables[0].update().execution_options(**getattr(clause, "_execution_options", {}))
 
 
+def _get_target(session: Session) -> tuple[object, object]:
+    """Return the URL and the schema_translate_map with which a session was created."""
+    bind = session.bind
+    options = {**(bind.get_execution_options() if bind else {}), **getattr(session, "execution_options", {})}
+    return bind and bind.engine.url, options.get("schema_translate_map")
+
+
 def _refuse_early_hooks(engine: Engine, first_context: Context) -> None:
     """Fail if a hook that ran when the consumer took its connection names a variable that the handler has set."""
     context = copy_context()
-    if _has_same_values(first_context, context):
-        return
     for hook in (*engine.pool.dispatch.checkout, *engine.dispatch.engine_connect):
         names = {}
         with suppress(TypeError, ValueError):  # the hook is no plain function
