@@ -370,6 +370,12 @@ def tenant_at_checkout(session: Session, number: int) -> None:
     session.add(Item(id=number))
 
 
+@idioms.add(engine_hooks={"checkout": lambda connection, *_: set_path_at_checkout(connection)}, parked="after_begin")
+def tenant_at_checkout_through_a_helper(session: Session, number: int) -> None:
+    tenant.set("other")
+    session.add(Item(id=number))
+
+
 @idioms.add()
 def schema_translate_map_lasts_for_a_transaction(session: Session, number: int) -> None:
     if number == 2:

@@ -2,7 +2,7 @@
 
 import inspect
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from contextvars import Context, ContextVar, copy_context
 from functools import partial
 from typing import Any
@@ -303,13 +303,22 @@ def _refuse_early_hooks(engine: Engine, first_context: Context) -> None:
     """Fail if a hook that ran when the consumer took its connection names a variable that the handler has set."""
     context = copy_context()
     for hook in (*engine.pool.dispatch.checkout, *engine.dispatch.engine_connect):
-        names = {}
-        with suppress(TypeError, ValueError):  # the hook is no plain function
-            found = inspect.getclosurevars(inspect.unwrap(hook))
-            names = {**found.globals, **found.nonlocals}
-        for value in names.values():
-            if isinstance(value, ContextVar) and context.get(value) is not first_context.get(value):
+        for variable in _find_variables(hook, depth=2):
+            if context.get(variable) is not first_context.get(variable):
                 raise RuntimeError(
-                    f"the engine's hook {hook.__name__} has run before the handler set {value.name}: "
+                    f"the engine's hook {hook.__name__} has run before the handler set {variable.name}: "
                     "read that variable in the session's after_begin hook"
                 )
+
+
+def _find_variables(function: Callable[..., object], depth: int) -> Iterator[ContextVar[object]]:
+    """Yield the context variables that a function names, and those of the functions that it names, to that depth."""
+    try:
+        found = inspect.getclosurevars(inspect.unwrap(function))
+    except (TypeError, ValueError):  # it is no plain function
+        return
+    for value in {**found.globals, **found.nonlocals}.values():
+        if isinstance(value, ContextVar):
+            yield value
+        elif depth and inspect.isfunction(value):
+            yield from _find_variables(value, depth - 1)
