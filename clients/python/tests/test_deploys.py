@@ -152,3 +152,9 @@ def test_a_new_schema_is_refused_before_it_gets_a_bookmark(db: psycopg.Connectio
     with pytest.raises(ConsumerStoppedError, match="public"):
         asyncio.run(asyncio.wait_for(moved.serve(), 60))
     assert column(db, 'select count(*) from "In box".consumer_groups') == [0]
+
+
+def test_migrate_on_sqlite_warns_of_nothing(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("walpost.django.consumer.apps.consumers", [walpost.django.Consumer(using="sqlite", **BILLING)])
+    call_command("migrate", database="sqlite", verbosity=0)
+    assert caplog.messages == []

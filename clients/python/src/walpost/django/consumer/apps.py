@@ -2,6 +2,7 @@ from datetime import timedelta
 from typing import Any
 
 from django.apps import AppConfig
+from django.db import connections
 from django.db.models.signals import post_migrate
 from django.utils.module_loading import autodiscover_modules
 
@@ -26,6 +27,8 @@ class ConsumerConfig(AppConfig):
 def _store_types(using: str, **signal: Any) -> None:
     """Store the types that the migrated database's consumers handle, so that older instances keep those events."""
     if "plan" not in signal:  # flush sends the signal too
+        return
+    if connections[using].vendor != "postgresql":  # a service's tests may run on SQLite
         return
     try:
         autodiscover_modules("consumers")
