@@ -34,7 +34,7 @@ func TestPythonPackage(t *testing.T) {
 	tier.Long(t, tier.Clients)
 	t.Parallel()
 	testkit.NeedTool(t, "chromium")
-	runPytest(t, "--ignore-glob", "*/"+pythonIdioms, pythonTests)
+	runPytest(t, "--ignore-glob="+pythonTests+"/"+pythonIdioms, pythonTests)
 }
 
 // runPytest runs tests of the package, and fails if it finds none.
