@@ -99,7 +99,7 @@ func TestRoundTrips(t *testing.T) {
 	}{
 		"by id and version": {ConsumerOptions{}, false, Duplicate, []int{3, 2, 1, 4, 2, 5, 2, 1}},
 		"by version":        {ConsumerOptions{Dedup: ByVersion}, false, Stale, []int{3, 2, 1, 4, 2, 5, 2, 1}},
-		"begun by a call":   {ConsumerOptions{}, true, Duplicate, []int{4, 3, 3, 4, 3, 6, 3, 3}},
+		"begun by a call":   {ConsumerOptions{}, true, Duplicate, []int{6, 3, 3, 6, 3, 8, 3, 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

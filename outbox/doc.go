@@ -99,7 +99,7 @@
 // # Round trips and poolers
 //
 // Writing up to 1000 events adds one round trip to a transaction. Consuming adds none on a pool or connection of pgx,
-// where a duplicate takes two, or one after another duplicate. It adds one on any other [Beginner] or with a BeginQuery,
+// where a duplicate takes two, or one after another duplicate. It adds three on any other [Beginner] or with a BeginQuery,
 // and four statements with database/sql. Two of those, which a batch needs only once, keep a handler from committing.
 //
 // Everything works behind PgBouncer in transaction mode. Use version 1.21 or later, with max_prepared_statements above 0.

@@ -5,6 +5,15 @@ import (
 	"time"
 )
 
+// The guard is a cursor that keeps a handler from committing its transaction by any means: PostgreSQL evaluates a held cursor
+// at the commit, which then fails. After a rollback, the cursor is missing.
+const (
+	declareGuardSQL = `declare "a handler must not roll back" cursor with hold for select current_setting('a handler must not commit')`
+	closeGuardSQL   = `close "a handler must not roll back"`
+
+	invalidCursorName = "34000"
+)
+
 // database is what the consumer and the migrations need of a driver: pgx or database/sql.
 type database interface {
 	begin(ctx context.Context) (transaction, error)

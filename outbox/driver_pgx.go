@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	"strings"
@@ -22,6 +23,8 @@ func (d pgxDatabase) begin(ctx context.Context) (transaction, error) {
 type pgxTransaction struct {
 	tx   pgx.Tx
 	lent *handlerTx // nil unless the transaction is lent
+	// pipelined is set if the guard was declared together with BEGIN, and is closed together with COMMIT.
+	pipelined bool
 }
 
 // handlerTx is the transaction that a handler gets. It notes an attempt to end it, and refuses to commit.
@@ -73,12 +76,38 @@ func (t pgxTransaction) savepoint(ctx context.Context) (transaction, error) {
 	return pgxDatabase{t.tx}.begin(ctx)
 }
 
-func (t pgxTransaction) commit(ctx context.Context) error { return t.tx.Commit(ctx) }
+func (t pgxTransaction) commit(ctx context.Context) (err error) {
+	if t.status() == 'E' { // closing the guard would fail, and pgx would then close the connection
+		return pgx.ErrTxCommitRollback
+	}
+	if t.lent != nil && !t.pipelined {
+		err = t.exec(ctx, closeGuardSQL)
+	}
+	if err == nil {
+		err = t.tx.Commit(ctx)
+	}
+	if sqlState(err) == invalidCursorName {
+		return errEndedTx
+	}
+	return err
+}
+
+// status returns the server's letter for the state of the transaction, or 0 if a wrapper hides the connection.
+func (t pgxTransaction) status() byte {
+	if conn := t.tx.Conn(); conn != nil {
+		return conn.PgConn().TxStatus()
+	}
+	return 0
+}
 
 func (t pgxTransaction) rollback(ctx context.Context) { rollback(ctx, t.tx) }
 
-func (t pgxTransaction) lend(context.Context) (transaction, error) {
-	return pgxTransaction{tx: t.tx, lent: &handlerTx{Tx: t.tx}}, nil
+func (t pgxTransaction) lend(ctx context.Context) (transaction, error) {
+	t.lent = &handlerTx{Tx: t.tx}
+	if t.pipelined {
+		return t, nil
+	}
+	return t, t.exec(ctx, declareGuardSQL)
 }
 
 // forHandler returns the transaction that a handler gets. That of ProcessTx is the caller's own.
@@ -90,11 +119,7 @@ func (t pgxTransaction) forHandler() pgx.Tx {
 }
 
 func (t pgxTransaction) wasEnded(bool) bool {
-	if t.lent.ended {
-		return true
-	}
-	conn := t.tx.Conn()
-	return conn != nil && conn.PgConn().TxStatus() == 'I' // ended by a statement
+	return t.lent.ended || t.status() == 'I' // ended by a statement
 }
 
 func (t pgxTransaction) abort() {
@@ -156,20 +181,26 @@ func isPgxType(v any) bool {
 	return t != nil && t.Kind() == reflect.Pointer && strings.HasPrefix(t.Elem().PkgPath()+"/", "github.com/jackc/pgx/v5/")
 }
 
-// begin begins a transaction and runs the queries in it.
+// begin begins a transaction, declares its guard, and runs the queries in it.
 func (p *pipeline) begin(ctx context.Context, queries []rowQuery) (transaction, error) {
 	var batch pgx.Batch
-	batch.BeginTx(p.options)
+	options := p.options
+	options.CommitQuery = closeGuardSQL + "; " + cmp.Or(options.CommitQuery, "commit")
+	batch.BeginTx(options)
+	batch.Queue(declareGuardSQL)
 	results := sendBatch(ctx, p.db, &batch, queries)
 	tx := results.Tx()
-	_, err := results.Exec()
+	_, err := results.Exec() // BEGIN
+	if err == nil {
+		_, err = results.Exec() // the guard
+	}
 	if err == nil {
 		err = scanBatch(results, queries)
 	} else {
 		_ = results.Close() // returns the same error
 	}
 	if err == nil {
-		return pgxTransaction{tx: tx}, nil
+		return pgxTransaction{tx: tx, pipelined: true}, nil
 	}
 	if tx != nil {
 		rollback(ctx, tx)

@@ -10,13 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A *sql.Tx cannot be wrapped, so a cursor keeps a handler from committing it: PostgreSQL evaluates a held cursor
-// at the commit, which then fails. After a rollback, the cursor is missing.
-const (
-	declareGuardSQL = `declare "a handler must not roll back" cursor with hold for select current_setting('a handler must not commit')`
-	closeGuardSQL   = `close "a handler must not roll back"`
-)
-
 // sqlDatabase is the driver for database/sql.
 type sqlDatabase struct {
 	db        *sql.DB
@@ -119,7 +112,7 @@ func (t *sqlTransaction) commit(ctx context.Context) error {
 		return t.tx.Commit()
 	case sqlState(err) == inFailedTransaction:
 		return pgx.ErrTxCommitRollback
-	case ctx.Err() == nil && (errors.Is(err, sql.ErrTxDone) || sqlState(err) == "34000"): // invalid_cursor_name
+	case ctx.Err() == nil && (errors.Is(err, sql.ErrTxDone) || sqlState(err) == invalidCursorName):
 		return errEndedTx
 	case t.guarded && sqlState(err) == "":
 		return fmt.Errorf("the connection is lost, or the handler has left rows open: %w", err)

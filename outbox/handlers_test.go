@@ -168,3 +168,26 @@ func TestUnhandledEventsAreNotRetried(t *testing.T) {
 	}
 	b.expect(before, versions)
 }
+
+// TestHandlerCannotEndItsTransactionByAStatement covers both ways in which a transaction of pgx begins.
+func TestHandlerCannotEndItsTransactionByAStatement(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	conn := wired(b, &wire{})
+	for name, db := range map[string]Beginner{"pipeline": conn, "wrapper": b.pool} {
+		c := must(NewConsumer(db, ConsumerOptions{Name: name, Log: (&lines{}).logger(), BackoffMin: time.Millisecond}))
+		for _, statement := range []string{"commit", "commit and chain", "rollback"} {
+			r, err := c.Process(b.ctx, message(statement, 1), func(ctx context.Context, tx pgx.Tx, m Message) error {
+				if err := effect(name)(ctx, tx, m); err != nil {
+					return err
+				}
+				_, err := tx.Conn().Exec(ctx, statement)
+				return err
+			})
+			if err != nil || r.Reason != Failed || !errors.Is(r.Err, errEndedTx) {
+				t.Errorf("%s, %s: %+v, %v", name, statement, r, err)
+			}
+		}
+		b.expect("0 0", `select (select count(*) from processed_events) || ' ' || count(*) from effects`)
+	}
+}
