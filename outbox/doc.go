@@ -93,7 +93,8 @@
 // A writer needs INSERT on the outbox, except on seq and created_at. NextVersions also needs USAGE on the schema
 // walpost, and SELECT, INSERT and UPDATE on walpost.aggregate_versions. A consumer needs SELECT, INSERT, UPDATE
 // and DELETE on processed_events, consumer_positions, parked_events, consumer_floors, consumer_starts and
-// consumer_groups. Monitoring needs SELECT on the views consumer_health and consumer_failures.
+// consumer_groups. [Handlers] need EXECUTE on store_handlers and the functions walpost_*, which PUBLIC has by default.
+// Monitoring needs SELECT on the views consumer_health and consumer_failures.
 // New tables and views lose the default privileges of PUBLIC, and of Supabase's anon and authenticated: see docs/managed-services.md.
 //
 // # Round trips and poolers
