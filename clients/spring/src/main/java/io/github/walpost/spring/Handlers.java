@@ -24,6 +24,7 @@ import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.annotation.AnnotationTransactionAttributeSource;
+import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.util.Assert;
 import org.springframework.util.ReflectionUtils;
@@ -83,6 +84,8 @@ final class Handlers {
         boolean async = AnnotatedElementUtils.hasAnnotation(method, Async.class) || AnnotatedElementUtils.hasAnnotation(type, Async.class);
         Assert.state(!async && method.getReturnType() == void.class, name + " must be synchronous and return void");
         checkTransaction(name, new AnnotationTransactionAttributeSource(false).getTransactionAttribute(method, type));
+        Transactional own = AnnotatedElementUtils.findMergedAnnotation(method, Transactional.class); // a class's readOnly is meant for its queries
+        Assert.state(own == null || !own.readOnly(), name + " runs in a transaction that writes. Remove its readOnly, which would have no effect");
         Assert.state(Arrays.stream(method.getParameterTypes()).filter(parameter -> parameter != OutboxMessage.class).count() <= 1,
                 name + " may take only an OutboxMessage and the payload");
         List<Kind> kinds = Arrays.stream(listener.value()).flatMap(attribute -> resolve(beans, attribute).stream()).flatMap(
@@ -111,8 +114,6 @@ final class Handlers {
                 name + " must run in the consumer's transaction. Remove its @Transactional");
         Assert.state(ISOLATIONS.contains(attribute.getIsolationLevel()),
                 name + " runs at the isolation level READ COMMITTED. Remove its isolation, and lock the rows that it reads");
-        Assert.state(!attribute.isReadOnly(), name + " runs in a transaction that writes, so its readOnly would have no effect. "
-                + "Annotate the method with a plain @Transactional");
     }
 
     private List<Function<OutboxMessage, @Nullable Object>> toArguments(Class<?> type, Method method) {

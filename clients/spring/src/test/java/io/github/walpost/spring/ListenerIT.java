@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
 
 import io.github.walpost.spring.TestService.OrderPlaced;
+import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
@@ -185,8 +186,8 @@ class ListenerIT {
         void handle() {}
     }
 
-    @Transactional(readOnly = true)
     static class ReadOnly {
+        @Transactional(readOnly = true)
         @OutboxListener("A")
         void handle() {}
     }
@@ -224,6 +225,27 @@ class ListenerIT {
     void refusesAListener(Class<?> listener) {
         withTwoDatabases(TestService.createSchema()).withPropertyValues(BILLING).withBean(listener)
                 .run(context -> assertThat(context).getFailure().hasMessageContaining(listener.getName()));
+    }
+
+    @Transactional(readOnly = true)
+    static class Queries {
+        @Autowired
+        private EntityManager entities;
+
+        @OutboxListener("OrderPlaced")
+        void bill(OutboxMessage event) {
+            TestService.Invoice invoice = new TestService.Invoice();
+            invoice.id = event.aggregateId();
+            entities.persist(invoice);
+        }
+    }
+
+    @Test
+    void aListenerInAReadOnlyClassWrites() {
+        TestService.withJpa().withPropertyValues(BILLING).withBean(Queries.class).run(context -> {
+            context.getBean(OutboxTester.class).deliver(placed("1"));
+            assertThat(TestService.select(context, "select id from invoice")).containsExactly("1");
+        });
     }
 
     @Test
