@@ -17,12 +17,15 @@ import org.springframework.util.ClassUtils;
 
 /**
  * Fails a {@code @Transactional} method that asks for more than READ COMMITTED and has joined a listener's transaction.
- * Spring would ignore that level. The advice has no order, so it runs inside Spring's, after a transaction of the method's own has begun.
+ * Spring would ignore that level. The advice can run inside or outside Spring's, so the propagation decides whether a method joins.
  */
 final class IsolationCheck extends StaticMethodMatcherPointcut implements PointcutAdvisor, MethodInterceptor {
     /** The name of a transaction while a listener runs in it. A transaction that begins meanwhile has another name. */
     private static final String LISTENER_TRANSACTION = "@OutboxListener";
     private static final Set<Integer> HIGHER_LEVELS = Set.of(TransactionDefinition.ISOLATION_REPEATABLE_READ, TransactionDefinition.ISOLATION_SERIALIZABLE);
+
+    private static final Set<Integer> JOINING = Set.of(TransactionDefinition.PROPAGATION_REQUIRED, TransactionDefinition.PROPAGATION_MANDATORY,
+            TransactionDefinition.PROPAGATION_SUPPORTS, TransactionDefinition.PROPAGATION_NESTED);
 
     private final @Nullable TransactionAttributeSource attributes;
 
@@ -44,7 +47,7 @@ final class IsolationCheck extends StaticMethodMatcherPointcut implements Pointc
     @Override
     public boolean matches(Method method, Class<?> type) {
         TransactionDefinition definition = attributes == null || !attributes.isCandidateClass(type) ? null : attributes.getTransactionAttribute(method, type);
-        return definition != null && HIGHER_LEVELS.contains(definition.getIsolationLevel());
+        return definition != null && HIGHER_LEVELS.contains(definition.getIsolationLevel()) && JOINING.contains(definition.getPropagationBehavior());
     }
 
     @Override

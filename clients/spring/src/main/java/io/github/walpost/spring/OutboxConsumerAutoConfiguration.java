@@ -18,7 +18,7 @@ import org.springframework.transaction.interceptor.TransactionAttributeSource;
 import tools.jackson.databind.json.JsonMapper;
 
 /** Configures the consumers of {@code walpost.consumers}, their health indicator and their Actuator endpoint. */
-@AutoConfiguration(afterName = "org.springframework.boot.transaction.autoconfigure.TransactionAutoConfiguration") // for the order of IsolationCheck
+@AutoConfiguration
 @EnableConfigurationProperties(WalpostProperties.class)
 public final class OutboxConsumerAutoConfiguration {
     @Bean

@@ -4,6 +4,7 @@ import static io.github.walpost.spring.TestService.inTransaction;
 import static io.github.walpost.spring.TestService.placed;
 import static io.github.walpost.spring.TestService.select;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
 
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityListeners;
@@ -24,8 +25,12 @@ import org.hibernate.SessionFactory;
 import org.junit.jupiter.api.Test;
 import org.springframework.data.domain.AbstractAggregateRoot;
 import org.springframework.data.jpa.repository.JpaRepository;
+import org.springframework.data.jpa.repository.NativeQuery;
 import org.springframework.data.jpa.repository.config.EnableJpaRepositories;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.transaction.annotation.Isolation;
+import org.springframework.transaction.annotation.Propagation;
+import org.springframework.transaction.annotation.Transactional;
 
 /** Checks the ways in which a JPA service emits: from callbacks, from aggregates, and in an import. */
 class EntityIT {
@@ -141,7 +146,15 @@ class EntityIT {
         }
     }
 
-    interface Purchases extends JpaRepository<Purchase, String> {}
+    interface Purchases extends JpaRepository<Purchase, String> {
+        @Transactional(propagation = Propagation.REQUIRES_NEW, isolation = Isolation.SERIALIZABLE)
+        @NativeQuery("select current_setting('transaction_isolation')")
+        String readLevelApart();
+
+        @Transactional(isolation = Isolation.SERIALIZABLE)
+        @NativeQuery("select current_setting('transaction_isolation')")
+        String readLevelJoined();
+    }
 
     @EnableJpaRepositories(considerNestedRepositories = true)
     static class Repositories {}
@@ -152,6 +165,24 @@ class EntityIT {
             context.getBean(Purchases.class).save(new Purchase().place("1"));
             assertThat(select(context, "select aggregate_id from outbox_events o join purchase p on p.xmin = o.xmin "
                     + "where p.cmin::text::int < o.cmin::text::int")).containsExactly("1");
+        });
+    }
+
+    record LevelReader(Purchases purchases) {
+        @OutboxListener({"Apart", "Joined"})
+        void read(OutboxMessage event) {
+            purchases.save(new Purchase().place(event.type().equals("Apart") ? purchases.readLevelApart() : purchases.readLevelJoined()));
+        }
+    }
+
+    @Test
+    void aListenersRepositoryGetsItsIsolationOnlyInATransactionOfItsOwn() {
+        TestService.withJpa().withPropertyValues("test.entity=" + Purchase.class.getName(), "walpost.consumers.billing.topics=orders")
+                .withUserConfiguration(Repositories.class, LevelReader.class).run(context -> {
+            OutboxTester tester = context.getBean(OutboxTester.class);
+            tester.deliver(OutboxEvent.of("order", "1", "Apart", 1));
+            assertThatIllegalStateException().isThrownBy(() -> tester.deliver(OutboxEvent.of("order", "2", "Joined", 1))).withMessageContaining("readLevelJoined");
+            assertThat(select(context, "select id from purchase")).containsExactly("serializable");
         });
     }
 
