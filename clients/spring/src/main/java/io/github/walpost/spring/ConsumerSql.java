@@ -82,7 +82,8 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
     /** Fails if the consumer has worked with the tables on the search path, whose applied ids and parked events it would leave behind. */
     private void refuseToAbandonTables() {
         List<String> schemas = jdbc.queryForList("select relnamespace::regnamespace::text from pg_class "
-                + "where oid = to_regclass('consumer_starts') and has_table_privilege(oid, 'select')", String.class);
+                + "where oid = to_regclass('consumer_starts') and oid <> to_regclass(?) and has_table_privilege(oid, 'select')",
+                String.class, qualify("consumer_starts"));
         if (!schemas.isEmpty() && hasBookmark("consumer_starts")) {
             throw new Fault(("The consumer %s has its applied ids and parked events in the schema %s, but walpost.consumers.%s.schema names %s, "
                     + "which has none. Remove that setting. Or give up the old tables, after which a redelivered event has its effect again: "

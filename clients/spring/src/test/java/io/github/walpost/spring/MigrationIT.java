@@ -4,9 +4,11 @@ import static io.github.walpost.spring.TestService.inTransaction;
 import static io.github.walpost.spring.TestService.placed;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatException;
+import static org.assertj.core.api.Assertions.assertThatNoException;
 import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
 import java.util.UUID;
+import org.apache.kafka.common.TopicPartition;
 import org.flywaydb.core.Flyway;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -110,6 +112,27 @@ class MigrationIT {
             context.getBean(JdbcTemplate.class).execute(refusal.substring(refusal.indexOf("delete from")));
             context.getBean(OutboxConsumers.class).start();
             TestService.awaitRows(context, "select next_offset from " + Database.quote(schema) + ".consumer_starts", "1");
+        });
+    }
+
+    @Test
+    void aSchemaOnTheSearchPathIsAcceptedWhileAnotherThreadOpensTheFirstPartition() {
+        String url = TestService.createSchema();
+        String schema = TestService.connect(url).queryForObject("select current_schema", String.class);
+        withConsumer().withPropertyValues("spring.datasource.url=" + url).withPropertyValues(new TestTopic("orders").consumer("schema=" + schema)).run(context -> {
+            ConsumerSql other = context.getBean(OutboxConsumers.class).inbox("billing").sql();
+            JdbcTemplate overtaken = new JdbcTemplate(other.jdbc().getDataSource()) {
+                @Override
+                public <T> T queryForObject(String query, Class<T> type, Object... arguments) {
+                    T result = super.queryForObject(query, type, arguments);
+                    if (query.contains("consumer_starts")) {
+                        other.openPartition(new TopicPartition("orders", 0), null, 0);
+                    }
+                    return result;
+                }
+            };
+            assertThatNoException().isThrownBy(new ConsumerSql(overtaken, other.key(), other.name(), other.settings())::requireTables);
+            assertThat(TestService.select(context, "select consumer from consumer_starts")).containsExactly("orders");
         });
     }
 
