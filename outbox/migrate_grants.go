@@ -10,7 +10,7 @@ import (
 var laterObjects = []string{
 	"consumer_groups", "continue_at", "continue_at_first",
 	"receive_record", "park_record", "retry_parked", "sweep_consumer", "reset_consumer", "retry_events", "skip_event",
-	"open_partition", "receive_next", "check_bookmark", "try_open_partition", "receive_one", "retry_one", "receive_batch",
+	"open_partition", "receive_next", "check_bookmark", "try_open_partition", "receive_one", "retry_one", "receive_batch", "store_handlers",
 }
 
 const (
