@@ -159,11 +159,17 @@ func TestBothPathsBesideOtherInstances(t *testing.T) {
 				random := rand.New(rand.NewPCG(uint64(partition), 0))
 				for rest := events; len(rest) > 0; {
 					ms := append([]Message(nil), rest[:min(1+random.IntN(8), len(rest))]...)
-					rest = rest[len(ms):]
 					ms[0].Partition = int32(partition)
-					if err := errors.Join(p.deliver(b.ctx, ms, failSome), b.try(makeDue), p.retry(b.ctx, failSome)); err != nil {
+					err := errors.Join(p.deliver(b.ctx, ms, failSome), b.try(makeDue), p.retry(b.ctx, failSome))
+					// The general path can deadlock if three instances park one event, or beside a batch, which holds
+					// a position while it waits for the next id. As in the packages, the victim gets its records again.
+					if err != nil && strings.Contains(err.Error(), "SQLSTATE 40P01") {
+						continue
+					}
+					if err != nil {
 						b.Error(err)
 					}
+					rest = rest[len(ms):]
 				}
 			})
 		}
@@ -181,7 +187,6 @@ func TestShortPathSeesWhatWasParkedMeanwhile(t *testing.T) {
 	t.Parallel()
 	const parkSQL = `select park_record('billing', walpost_hashed_id('orders', 'a', $1::text::bytea), 'why', 'orders', 0, 0, 'a', '{}',
   '{id,aggregate_version}', array[$1::text::bytea, $1::text::bytea], now(), any_id => true)`
-	const waitingSQL = `select count(*)::text from pg_stat_activity where datname = current_database() and wait_event = 'transactionid'`
 	for _, version := range []int{1, 2} {
 		for _, batch := range []bool{false, true} {
 			b := setup(t)
@@ -199,17 +204,46 @@ func TestShortPathSeesWhatWasParkedMeanwhile(t *testing.T) {
 						b.expect(fmt.Sprintf("gap %d failed", version), receiveVersionSQL, fmt.Sprint(version))
 					}
 				})
-				for deadline := time.Now().Add(time.Minute); b.text(waitingSQL) == "0"; time.Sleep(time.Millisecond) {
-					if time.Now().After(deadline) {
-						return errors.New("the second instance does not wait")
-					}
-				}
-				return err
+				return errors.Join(err, b.awaitLockWait())
 			}))
 			second.Wait()
 			b.expect(fmt.Sprint(version-1), `select count(*)::text from processed_events`)
 		}
 	}
+}
+
+// awaitLockWait returns when a session waits for a lock.
+func (b *bench) awaitLockWait() error {
+	const waitingSQL = `select count(*)::text from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
+	for deadline := time.Now().Add(time.Minute); b.text(waitingSQL) == "0"; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			return errors.New("the second instance does not wait")
+		}
+	}
+	return nil
+}
+
+// TestShortPathKeepsTheOrderOfLocks parks and locks an event just after its id is recorded. The lock's owner would go on
+// to wait for that id, so the delivery must finish without the lock.
+func TestShortPathKeepsTheOrderOfLocks(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.exec(`create function pause() returns trigger language plpgsql as $$ begin
+  perform pg_advisory_xact_lock(1); set local lock_timeout = '1s'; return new; end $$;
+create trigger pause after insert on processed_events for each row execute function pause()`)
+	owner := must(b.pool.Begin(b.ctx))
+	defer rollback(b.ctx, owner)
+	var delivery sync.WaitGroup
+	must(0, b.in(func(gate pgx.Tx) error {
+		must(gate.Exec(b.ctx, `select pg_advisory_xact_lock(1)`))
+		delivery.Go(func() { b.expect("gap 1 failed", receiveVersionSQL, "1") })
+		must(0, b.awaitLockWait())
+		b.exec(`insert into parked_events (consumer, event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
+  topic, kafka_partition, kafka_offset, reason) values ('billing', walpost_hashed_id('orders', 'a', '1'), 'orders', 'a', 1, '', 1, 'orders', 0, 0, 'failed')`)
+		_, err := owner.Exec(b.ctx, `select from parked_events for update`)
+		return err
+	}))
+	delivery.Wait()
 }
 
 func TestBatchNeedsEachAggregatesVersionsInOrder(t *testing.T) {

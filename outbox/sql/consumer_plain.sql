@@ -13,15 +13,15 @@ create or replace function {schema}walpost_obstacles(e {schema}parked_events, fr
                  where (s.consumer, s.topic, s.partition) = (e.consumer, e.topic, e.kafka_partition) and s.began_late offset 0))
 $$;
 
--- walpost_claim_plain is the short path of walpost_decide for an event with a version. If the event is new, next and not parked,
--- it records the id and the version. Otherwise it leaves nothing and returns false. It looks for parked events again after
--- the insert, which may have waited for an instance that has parked this one.
-create or replace function {schema}walpost_claim_plain(e {schema}parked_events, from_beginning boolean) returns boolean language plpgsql as $$
+-- walpost_claim_plain is the short path of walpost_decide for an event with a version. It records the id if the event is new and
+-- not parked, and then the version if that is the next. It returns what it has recorded: nothing, id or both.
+-- It looks for parked events again after the insert, which may have waited for an instance that has parked this one.
+create or replace function {schema}walpost_claim_plain(e {schema}parked_events, from_beginning boolean) returns text language plpgsql as $$
 begin
   insert into {schema}processed_events (consumer, event_id) select e.consumer, e.event_id
    where not exists (select from {schema}parked_events where consumer = e.consumer and event_id = e.event_id) on conflict do nothing;
   if not found then
-    return false;
+    return 'nothing';
   elsif e.aggregate_version > 1 then
     update {schema}consumer_positions set version = e.aggregate_version, updated_at = now()
      where (consumer, aggregate_type, aggregate_id, version) = (e.consumer, e.aggregate_type, e.aggregate_id, e.aggregate_version - 1)
@@ -31,15 +31,11 @@ begin
     select e.consumer, e.aggregate_type, e.aggregate_id, 1 where not exists (select from {schema}walpost_obstacles(e, from_beginning))
     on conflict do nothing;
   end if;
-  if found then
-    return true;
-  end if;
-  delete from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
-  return false;
+  return case when found then 'both' else 'id' end;
 end $$;
 
--- walpost_claim_batch is walpost_claim_plain for all events of a batch, of which none is a replay. It succeeds only if none
--- of their aggregates has a parked event. Each position advances by its number of events, and must then be at their last version.
+-- walpost_claim_batch is walpost_claim_plain for all events of a batch, of which none is a replay. It records all or nothing, and
+-- nothing if one of their aggregates has a parked event. Each position advances by its number of events, and must then be at their last version.
 create or replace function {schema}walpost_claim_batch(events {schema}parked_events[], from_beginning boolean) returns boolean language plpgsql as $$
 declare
   claimed bigint;

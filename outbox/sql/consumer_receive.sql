@@ -160,16 +160,19 @@ end $$;
 
 -- walpost_decide decides on a delivered event, and records its id if the verdict is apply. parked_as is the reason for
 -- which the event is parked already. The order of the locks is: the parked row, the id, the position.
+-- has_id says that the caller has found no parked row, and has just recorded the id.
 create or replace function {schema}walpost_decide(
-  e {schema}parked_events, header_names text[], from_beginning boolean, out verdict text, out parked_as text
+  e {schema}parked_events, header_names text[], from_beginning boolean, has_id boolean default false, out verdict text, out parked_as text
 ) language plpgsql as $$
 declare
   replayed boolean := header_names @> '{walpost-replay}';
-  is_new   boolean;
+  is_new   boolean := has_id;
 begin
-  perform from {schema}parked_events where consumer = e.consumer and event_id = e.event_id for update;
-  insert into {schema}processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
-  is_new := found;
+  if not has_id then
+    perform from {schema}parked_events where consumer = e.consumer and event_id = e.event_id for update;
+    insert into {schema}processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
+    is_new := found;
+  end if;
   -- The insert has waited for any other instance with this event, which may have parked it.
   select case when resolved_at is null then reason end into parked_as
     from {schema}parked_events where consumer = e.consumer and event_id = e.event_id;
@@ -231,7 +234,8 @@ end $$;
 
 -- walpost_receive decides on a record's event, stores the result, and returns the record's row.
 create or replace function {schema}walpost_receive(
-  e {schema}parked_events, header_names text[], header_values bytea[], from_beginning boolean, handlers jsonb default null
+  e {schema}parked_events, header_names text[], header_values bytea[], from_beginning boolean,
+  handlers jsonb default null, has_id boolean default false
 ) returns {schema}walpost_event language plpgsql as $$
 declare
   decision record;
@@ -239,7 +243,7 @@ begin
   if e.event_id is null then
     return {schema}walpost_result('tombstone', e, null, null);
   end if;
-  decision := {schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning);
+  decision := {schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning, has_id);
   if decision.verdict = 'apply' and not {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
     if decision.parked_as is not null then
       select attempts into e.attempts from {schema}parked_events where consumer = e.consumer and event_id = e.event_id;

@@ -7,6 +7,7 @@ create or replace function {schema}receive_one(
 ) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
 declare
   e        {schema}parked_events;
+  claimed  text := 'nothing';
   received {schema}walpost_event;
 begin
   perform {schema}walpost_check_call(consumer);
@@ -15,12 +16,12 @@ begin
   end if;
   e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
   if e.aggregate_version is not null and {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
-    if {schema}walpost_claim_plain(e, from_beginning) then
-      received := {schema}walpost_result('apply', e, header_names, header_values);
-    end if;
+    claimed := {schema}walpost_claim_plain(e, from_beginning);
   end if;
-  if received.outcome is null then
-    received := {schema}walpost_receive(e, header_names, header_values, from_beginning, handlers);
+  if claimed = 'both' then
+    received := {schema}walpost_result('apply', e, header_names, header_values);
+  else
+    received := {schema}walpost_receive(e, header_names, header_values, from_beginning, handlers, has_id => claimed = 'id');
   end if;
   return next received;
   if {schema}walpost_may_release(e, received.outcome) then

@@ -223,9 +223,9 @@ begin
   for superseded in
     select oid from pg_proc
      where pronamespace = (select typnamespace from pg_type where oid = pg_typeof(null::{schema}walpost_event))
-       and proname in ('receive_one', 'receive_batch', 'retry_one', 'walpost_receive', 'walpost_lock_next',
+       and proname in ('receive_one', 'receive_batch', 'retry_one', 'walpost_decide', 'walpost_receive', 'walpost_lock_next',
                        'walpost_decide_parked', 'walpost_release_up_to', 'walpost_retry', 'walpost_due')
-       and proargnames[1] in ('consumer', 'for_consumer', 'e') and not proargnames && '{handlers,event_type}'
+       and proargnames[1] in ('consumer', 'for_consumer', 'e') and not proargnames && '{handlers,has_id,event_type}'
   loop
     execute format('drop function %s', superseded);
   end loop;
@@ -745,16 +745,19 @@ begin
 end $$;
 -- walpost_decide decides on a delivered event, and records its id if the verdict is apply. parked_as is the reason for
 -- which the event is parked already. The order of the locks is: the parked row, the id, the position.
+-- has_id says that the caller has found no parked row, and has just recorded the id.
 create or replace function {schema}walpost_decide(
-  e {schema}parked_events, header_names text[], from_beginning boolean, out verdict text, out parked_as text
+  e {schema}parked_events, header_names text[], from_beginning boolean, has_id boolean default false, out verdict text, out parked_as text
 ) language plpgsql as $$
 declare
   replayed boolean := header_names @> '{walpost-replay}';
-  is_new   boolean;
+  is_new   boolean := has_id;
 begin
-  perform from {schema}parked_events where consumer = e.consumer and event_id = e.event_id for update;
-  insert into {schema}processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
-  is_new := found;
+  if not has_id then
+    perform from {schema}parked_events where consumer = e.consumer and event_id = e.event_id for update;
+    insert into {schema}processed_events (consumer, event_id) values (e.consumer, e.event_id) on conflict do nothing;
+    is_new := found;
+  end if;
   -- The insert has waited for any other instance with this event, which may have parked it.
   select case when resolved_at is null then reason end into parked_as
     from {schema}parked_events where consumer = e.consumer and event_id = e.event_id;
@@ -812,7 +815,8 @@ begin
 end $$;
 -- walpost_receive decides on a record's event, stores the result, and returns the record's row.
 create or replace function {schema}walpost_receive(
-  e {schema}parked_events, header_names text[], header_values bytea[], from_beginning boolean, handlers jsonb default null
+  e {schema}parked_events, header_names text[], header_values bytea[], from_beginning boolean,
+  handlers jsonb default null, has_id boolean default false
 ) returns {schema}walpost_event language plpgsql as $$
 declare
   decision record;
@@ -820,7 +824,7 @@ begin
   if e.event_id is null then
     return {schema}walpost_result('tombstone', e, null, null);
   end if;
-  decision := {schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning);
+  decision := {schema}walpost_decide({schema}walpost_dated(e, header_names, header_values), header_names, from_beginning, has_id);
   if decision.verdict = 'apply' and not {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
     if decision.parked_as is not null then
       select attempts into e.attempts from {schema}parked_events where consumer = e.consumer and event_id = e.event_id;
@@ -943,15 +947,15 @@ create or replace function {schema}walpost_obstacles(e {schema}parked_events, fr
                 select from {schema}consumer_starts s
                  where (s.consumer, s.topic, s.partition) = (e.consumer, e.topic, e.kafka_partition) and s.began_late offset 0))
 $$;
--- walpost_claim_plain is the short path of walpost_decide for an event with a version. If the event is new, next and not parked,
--- it records the id and the version. Otherwise it leaves nothing and returns false. It looks for parked events again after
--- the insert, which may have waited for an instance that has parked this one.
-create or replace function {schema}walpost_claim_plain(e {schema}parked_events, from_beginning boolean) returns boolean language plpgsql as $$
+-- walpost_claim_plain is the short path of walpost_decide for an event with a version. It records the id if the event is new and
+-- not parked, and then the version if that is the next. It returns what it has recorded: nothing, id or both.
+-- It looks for parked events again after the insert, which may have waited for an instance that has parked this one.
+create or replace function {schema}walpost_claim_plain(e {schema}parked_events, from_beginning boolean) returns text language plpgsql as $$
 begin
   insert into {schema}processed_events (consumer, event_id) select e.consumer, e.event_id
    where not exists (select from {schema}parked_events where consumer = e.consumer and event_id = e.event_id) on conflict do nothing;
   if not found then
-    return false;
+    return 'nothing';
   elsif e.aggregate_version > 1 then
     update {schema}consumer_positions set version = e.aggregate_version, updated_at = now()
      where (consumer, aggregate_type, aggregate_id, version) = (e.consumer, e.aggregate_type, e.aggregate_id, e.aggregate_version - 1)
@@ -961,14 +965,10 @@ begin
     select e.consumer, e.aggregate_type, e.aggregate_id, 1 where not exists (select from {schema}walpost_obstacles(e, from_beginning))
     on conflict do nothing;
   end if;
-  if found then
-    return true;
-  end if;
-  delete from {schema}processed_events where consumer = e.consumer and event_id = e.event_id;
-  return false;
+  return case when found then 'both' else 'id' end;
 end $$;
--- walpost_claim_batch is walpost_claim_plain for all events of a batch, of which none is a replay. It succeeds only if none
--- of their aggregates has a parked event. Each position advances by its number of events, and must then be at their last version.
+-- walpost_claim_batch is walpost_claim_plain for all events of a batch, of which none is a replay. It records all or nothing, and
+-- nothing if one of their aggregates has a parked event. Each position advances by its number of events, and must then be at their last version.
 create or replace function {schema}walpost_claim_batch(events {schema}parked_events[], from_beginning boolean) returns boolean language plpgsql as $$
 declare
   claimed bigint;
@@ -1407,6 +1407,7 @@ create or replace function {schema}receive_one(
 ) returns setof {schema}walpost_event language plpgsql rows 1 set jit = off set enable_seqscan = off as $$
 declare
   e        {schema}parked_events;
+  claimed  text := 'nothing';
   received {schema}walpost_event;
 begin
   perform {schema}walpost_check_call(consumer);
@@ -1415,12 +1416,12 @@ begin
   end if;
   e := {schema}walpost_read_record(consumer, topic, partition, "offset", key, value, header_names, header_values, record_time, any_id);
   if e.aggregate_version is not null and {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
-    if {schema}walpost_claim_plain(e, from_beginning) then
-      received := {schema}walpost_result('apply', e, header_names, header_values);
-    end if;
+    claimed := {schema}walpost_claim_plain(e, from_beginning);
   end if;
-  if received.outcome is null then
-    received := {schema}walpost_receive(e, header_names, header_values, from_beginning, handlers);
+  if claimed = 'both' then
+    received := {schema}walpost_result('apply', e, header_names, header_values);
+  else
+    received := {schema}walpost_receive(e, header_names, header_values, from_beginning, handlers, has_id => claimed = 'id');
   end if;
   return next received;
   if {schema}walpost_may_release(e, received.outcome) then
