@@ -99,6 +99,28 @@ def test_a_consumer_that_may_not_join_is_unhealthy(db: psycopg.Connection, monke
         assert not result.done()
 
 
+@pytest.mark.parametrize("needs_records", [False, True])
+def test_a_consumer_whose_polls_fail_is_unhealthy(
+    db: psycopg.Connection, monkeypatch: pytest.MonkeyPatch, needs_records: bool
+) -> None:
+    monkeypatch.setattr("walpost._monitor._UNHEALTHY_AFTER", 2)
+    topic = create_topic()
+    send(topic, "1")
+    billing = create_consumer(topic)
+    fetch = Client.fetch
+
+    def fail(client: Client, limit: int, may_wait: bool) -> object:
+        if needs_records and not (result := fetch(client, limit, may_wait))[0]:
+            return result
+        raise SystemError
+
+    monkeypatch.setattr(Client, "fetch", fail)
+    with running(billing):
+        wait_until(lambda: "poll" in list_blocked(billing) and not billing.healthy)
+        monkeypatch.setattr(Client, "fetch", fetch)
+        wait_until(lambda: column(db, EFFECTS) == [1] and billing.healthy)
+
+
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_a_member_without_a_partition_is_healthy(
     db: psycopg.Connection, monkeypatch: pytest.MonkeyPatch, protocol: str

@@ -29,6 +29,7 @@ _COMMIT_INTERVAL = 1
 _POLL_INTERVAL = 1  # while fetched records wait, so that the group keeps this member
 _CHECK_INTERVAL = 5
 _LOCKED_INTERVAL = 5
+_POLL_RECOVERY = 5  # how long polls must succeed after a failure, because those of closed partitions prove nothing
 _RETRY_INTERVAL = 5
 _GAUGE_INTERVAL = 30
 _RETRY_TURN = 1  # how long retries may keep new records waiting
@@ -83,6 +84,7 @@ class Reader:
         self._uncommitted: dict[Key, tuple[int, str]] = {}
         self._batch_size = 1
         self._commit_at = self._poll_at = self._check_at = self._retry_at = self._open_at = 0.0
+        self._poll_failed_at = -math.inf
         self._gauges_at = 0.0 if number == 0 and _metrics.ENABLED else math.inf
         # The monitor's thread reads these.
         self.partitions: dict[Key, Partition] = {}
@@ -189,9 +191,13 @@ class Reader:
             raise
         except Exception as error:
             self._warn("poll Kafka", error)
+            self._poll_failed_at = time.monotonic()
+            self.blocked_since.setdefault("poll", self._poll_failed_at)
             self._close(self._get_open())  # the failed call may have taken records from the client
             self._stop.wait(_BACKOFF)
             return
+        if time.monotonic() > self._poll_failed_at + _POLL_RECOVERY:
+            self.blocked_since.pop("poll", None)
         open_keys = self._get_open()
         for record in records:
             if (key := (record.topic, record.partition)) in open_keys:
