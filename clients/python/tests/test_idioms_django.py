@@ -79,6 +79,20 @@ def manual_commit(number: int) -> None:
     transaction.set_autocommit(True)
 
 
+@idioms.add(parked="ended its transaction")
+def commit_on_the_drivers_connection(number: int) -> None:
+    Item.objects.create(id=number)
+    connection.connection.commit()
+    Item.objects.create(id=-number)
+
+
+@idioms.add(parked="ended its transaction")
+def rollback_on_the_drivers_connection(number: int) -> None:
+    Item.objects.create(id=number)
+    connection.connection.rollback()
+    connection.connection.execute("insert into item values (%s)", [-number])
+
+
 @idioms.add(atomic_requests=True)
 def select_for_update(number: int) -> None:
     item, _ = Item.objects.select_for_update().get_or_create(id=1)

@@ -2,8 +2,8 @@
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import copy_context
 from typing import Any
 
@@ -100,6 +100,19 @@ class Database(ABC):
     def is_reusable(self) -> bool:
         """Report whether another transaction can follow on this connection."""
         return not self._has_leftovers
+
+    @contextmanager
+    def _refusing(self, connection: object, *methods: str) -> Iterator[None]:
+        """Refuse a connection's methods during the block. A connection written in C, as psycopg2's, cannot."""
+        attributes = getattr(connection, "__dict__", {})
+        usual = {name: attributes[name] for name in methods if name in attributes}
+        attributes.update(dict.fromkeys(methods, self._refuse))
+        try:
+            yield
+        finally:
+            for name in methods:
+                del attributes[name]
+            attributes.update(usual)
 
     def _refuse(self) -> None:
         """Raise an error in the handler, whose event fails even if it catches that error."""

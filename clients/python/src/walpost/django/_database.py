@@ -72,7 +72,11 @@ class AliasDatabase(Database):
 
     def _invoke(self, handler: Handler, event: Event) -> object:
         connection = self._connection
-        with checking_queries(connection, self.check_statement), self._keeping_contexts():
+        with (
+            checking_queries(connection, self.check_statement),
+            self._refusing(connection.connection, "commit", "rollback"),
+            self._keeping_contexts(),
+        ):
             result = handler(event)
         if self._callbacks is not None:  # Django would drop the callbacks after one that fails
             self._callbacks += [callback for _, callback, _ in connection.run_on_commit]
