@@ -58,6 +58,10 @@ def test_fastapi_bills_an_order_and_retries_a_failure(db: psycopg.Connection) ->
         wait_until(lambda: client.get("/parked").json())
         [parked] = client.get("/parked").json()
         assert "bug" in parked["error"] and service["billing"].healthy
+        assert client.post(f"/parked/{walpost.uuid7()}/retry").status_code == 404
+        db.execute("update parked_events set reason = 'crash'")
+        assert client.post(f"/parked/{parked['id']}/retry").status_code == 409
+        db.execute("update parked_events set reason = 'failed'")
         db.execute("alter table invoice drop constraint bug")
         assert client.post(f"/parked/{parked['id']}/retry").json() == 1
         wait_until(lambda: not client.get("/parked").json())
