@@ -122,6 +122,37 @@ def emit_first_and_after_a_commit(session: Session, number: int) -> None:
     emit(session, "item", number, "Added", {})
 
 
+@idioms.add(expire_on_commit=False)
+def second_block_reads_again(session: Session, number: int) -> None:
+    with session:
+        session.add(first := Item(id=number))
+        session.flush()
+        session.execute(text(f"update item set n = 5 where id = {number}"))
+        session.commit()
+    with session:
+        calls.append((first.n, session.get(Item, number).n))
+
+
+@idioms.add()
+def block_that_reads_and_block_that_writes(session: Session, number: int) -> None:
+    session.add(Item(id=number))
+    session.commit()
+    with session:
+        first = session.get(Item, number)
+    with session, session.begin():
+        session.execute(text(f"update item set n = 5 where id = {number}"))
+        calls.append((first.n, session.get(Item, number).n))
+
+
+@idioms.add()
+def detached_object_is_added_again(session: Session, number: int) -> None:
+    with session:
+        session.add(item := Item(id=number))
+        session.commit()
+    item.n = 5
+    session.add(item)
+
+
 # Transactions and savepoints
 
 
@@ -185,6 +216,25 @@ def commit_on_the_drivers_connection(session: Session, number: int) -> None:
     raw = session.connection().connection
     raw.cursor().execute(f"insert into item values ({number})")
     raw.commit()
+    session.add(Audit(id=number))
+
+
+@idioms.add(parked="get_bind()")
+def transaction_of_the_bind(session: Session, number: int) -> None:
+    with session.get_bind().begin() as connection:
+        connection.execute(sa.insert(Item).values(id=number))
+
+
+@idioms.add(parked="get_bind()")
+def connection_of_the_bind(session: Session, number: int) -> None:
+    with session.get_bind().connect() as connection:
+        calls.append(connection.scalar(text("select 1")))
+
+
+@idioms.add(parked="ended its transaction", only="sync")
+def commit_beneath_the_pools_proxy(session: Session, number: int) -> None:
+    session.execute(sa.insert(Item).values(id=number))
+    session.connection().connection.driver_connection.commit()
     session.add(Audit(id=number))
 
 
@@ -256,6 +306,22 @@ def after_commit_reads_a_tenants_object(session: Session, number: int) -> None:
         item.n = n
         session.add(item)
         session.commit()
+
+
+@idioms.add()
+def after_commit_reads_a_closed_session(session: Session, number: int) -> None:
+    item = Item(id=number, audits=[])
+    event.listen(session, "after_commit", lambda _: calls.extend((each.id, len(each.audits)) for each in session))
+    with session, session.begin():
+        session.add(item)
+
+
+@idioms.add(hooks={"after_commit": lambda _: calls.append("committed")})
+def refresh_after_the_commit(session: Session, number: int) -> None:
+    with session:
+        session.add(item := Item(id=number))
+        session.commit()
+        session.refresh(item)
 
 
 @idioms.add()
@@ -383,6 +449,43 @@ def schema_translate_map_lasts_for_a_transaction(session: Session, number: int) 
     session.add(Item(id=number))
     session.commit()
     session.add(Item(id=-number))
+
+
+@idioms.add()
+def schema_translate_map_ends_with_its_block(session: Session, number: int) -> None:
+    with session:
+        session.connection(execution_options=OTHER_SCHEMA)
+        session.get(Item, number)
+    session.add(Item(id=number))
+
+
+@idioms.add()
+def options_of_the_sessions_connection(session: Session, number: int) -> None:
+    connection = session.connection()
+    session.add(Item(id=number))
+    emit(session, "item", number, "Added", {})
+    connection.execution_options(**OTHER_SCHEMA)
+    session.add(Item(id=-number))
+
+
+@idioms.add(parked="get_bind()")
+def options_of_the_bind(session: Session, number: int) -> None:
+    session.get(Item, number)
+    session.get_bind().execution_options(**OTHER_SCHEMA)
+    session.add(Item(id=number))
+
+
+@idioms.add(scoped=True, only="sync", parked="get_bind()")
+def options_of_a_scoped_sessions_bind(session: Session, number: int) -> None:
+    app.scoped.get_bind().execution_options(**OTHER_SCHEMA)
+    session.add(Item(id=number))
+
+
+@idioms.add(hooks={"after_begin": lambda *arguments: arguments[-1].execution_options(**OTHER_SCHEMA)}, one_by_one=True)
+def dialect_of_the_bind_and_then_options(session: Session, number: int) -> None:
+    calls.append(session.get_bind().dialect.name)
+    session.connection(execution_options={"logging_token": "billing"})
+    session.add(Item(id=number))
 
 
 class TenantSession(Session):

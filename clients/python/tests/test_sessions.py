@@ -118,6 +118,70 @@ def test_a_failed_events_hooks_see_one_rollback(
     assert calls[:4] == ["handler", "after_rollback"] * 2
 
 
+@pytest.mark.parametrize("then", ["nothing", "change", "statement", "task", "hook"])
+def test_after_a_commit_hooks_run_again_only_for_new_work(
+    db: psycopg.Connection, sessions: sessionmaker[Session], then: str
+) -> None:
+    db.execute("create table stock (id int primary key, count int)")
+    calls = []
+    sqlalchemy.event.listen(sessions, "after_commit", lambda _: calls.append("committed"))
+    billing = walpost.sqlalchemy.Consumer(sessions, **BILLING)
+
+    @billing.on("Placed")
+    def add(event: Event, session: Session) -> None:
+        session.add(stock := Stock(id=1, count=5))
+        session.info["tasks"] = []
+        session.commit()
+        session.refresh(stock)
+        if then == "change":
+            stock.count = 4
+        elif then == "statement":
+            session.execute(sqlalchemy.text("update stock set count = 4"))
+        elif then == "task":
+            session.info["tasks"].append("mail")
+        elif then == "hook":
+            sqlalchemy.event.listen(session, "after_commit", lambda _: None)
+
+    with open_inbox(billing) as inbox:
+        receive(inbox, "1")
+    assert (len(calls), column(db, FAILED)) == (1 if then == "nothing" else 2, [])
+
+
+@pytest.mark.parametrize("is_flushed", [False, True])
+def test_what_a_closed_session_has_left_is_committed(
+    db: psycopg.Connection, sessions: sessionmaker[Session], is_flushed: bool
+) -> None:
+    billing = walpost.sqlalchemy.Consumer(sessions, **BILLING)
+
+    @billing.on("Placed")
+    def add(event: Event, session: Session) -> None:
+        with session:
+            session.add(Effect(id="1"))
+            if is_flushed:
+                session.flush()
+
+    with open_inbox(billing) as inbox:
+        receive(inbox, "1")
+    assert column(db, "select id from effect") == ["1"]
+
+
+@pytest.mark.parametrize(
+    "options", [{"isolation_level": "SERIALIZABLE"}, {"execution_options": {"isolation_level": "REPEATABLE READ"}}]
+)
+def test_deliver_refuses_the_isolation_level_that_production_refuses(
+    db: psycopg.Connection, sessions: sessionmaker[Session], options: dict[str, object]
+) -> None:
+    engine = sqlalchemy.create_engine(UNREACHABLE, **options)
+    refusing, accepting = (walpost.sqlalchemy.Consumer(engine, **BILLING, read_committed=may) for may in (False, True))
+    for consumer in refusing, accepting:
+        consumer.on("Placed")(lambda *_: None)
+    with sessions() as session:
+        tester = walpost.sqlalchemy.OutboxTester(session)
+        with pytest.raises(walpost.ConsumerStoppedError, match="read_committed=True"):
+            tester.deliver(refusing, Event.of("order", 1, "Placed", {}))
+        assert tester.deliver(accepting, Event.of("order", 1, "Placed", {})) == "apply"
+
+
 def test_a_read_only_connection_leaves_the_pool(db: psycopg.Connection, sessions: sessionmaker[Session]) -> None:
     billing = walpost.sqlalchemy.Consumer(sessions, **BILLING)
     billing.on("Placed")(lambda *_: None)

@@ -2,14 +2,15 @@
 
 import asyncio
 import inspect
+import re
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from contextvars import Context, copy_context
 from functools import lru_cache, partial
 from typing import Any
 
 from sqlalchemy import Connection, Engine, Transaction, event
-from sqlalchemy.exc import InvalidRequestError
+from sqlalchemy.exc import InvalidRequestError, UnboundExecutionError
 from sqlalchemy.orm import Session
 from sqlalchemy.util import await_only, greenlet_spawn
 
@@ -19,6 +20,8 @@ from walpost._event import Event
 from walpost.sqlalchemy._binds import connect_writer, find_writer
 from walpost.sqlalchemy._joined import JoinedSession
 from walpost.sqlalchemy._sessions import Factory, create_session
+
+_READS = re.compile(r"[\s(]*(select|set|show)\b", re.IGNORECASE)
 
 # The connections on which a handler is running.
 _handling: dict[Connection, "SessionDatabase"] = {}
@@ -92,6 +95,11 @@ class SessionDatabase(Database):
         with self._connect({"isolation_level": "AUTOCOMMIT"}) as connection, connection.begin():
             execute(connection, sql, parameters)
 
+    def check_statement(self, sql: object) -> None:
+        super().check_statement(sql)
+        if self._running is not None and not _READS.match(str(sql)):
+            self._running.has_written = True
+
     def probe(self) -> None:
         if self._connection.dialect.driver == "asyncpg":
             await_only(self._get_driver().execute("select"))
@@ -143,17 +151,28 @@ class SessionDatabase(Database):
 
     def _invoke(self, handler: Handler, event: Event) -> object:
         connection = self._connection
-        # A commit would record the event as applied before its handler has finished.
-        raw = connection.connection
-        vars(connection)["commit"] = vars(raw)["commit"] = self._refuse
+        vars(connection).update(begin=self._refuse_begin, connect=self._refuse_begin)
         _handling[connection] = self
         try:
-            if connection.dialect.is_async:
-                return await_only(_run_in_task(partial(self._run_handler, handler, event)))
-            return self._run_handler(handler, event)
+            # A commit would record the event as applied before its handler has finished.
+            with (
+                self._refusing(connection, "commit"),
+                self._refusing(connection.connection, "commit"),
+                self._refusing(self._get_driver(), "commit"),
+            ):
+                if connection.dialect.is_async:
+                    return await_only(_run_in_task(partial(self._run_handler, handler, event)))
+                return self._run_handler(handler, event)
         finally:
             self._running = None
-            del vars(connection)["commit"], vars(raw)["commit"], _handling[connection]
+            del vars(connection)["begin"], vars(connection)["connect"], _handling[connection]
+
+    def _refuse_begin(self) -> None:
+        self._require_open()
+        raise RuntimeError(
+            "in a handler, session.get_bind() returns the consumer's connection, whose transaction has begun: "
+            "run the statements on session.connection(), and use session.begin_nested() for a savepoint"
+        )
 
     def _run_handler(self, handler: Handler, event: Event) -> object:
         def handle(session: object) -> object:
@@ -188,8 +207,8 @@ class SessionDatabase(Database):
 class TestDatabase(SessionDatabase):
     """A savepoint on the connection of a test's session, whose isolation level stays as it is."""
 
-    def __init__(self, session: Session, factory: Factory) -> None:
-        super().__init__(factory)
+    def __init__(self, session: Session, factory: Factory, *, may_lower_isolation: bool = True) -> None:
+        super().__init__(factory, may_lower_isolation=may_lower_isolation)
         self._session = session
 
     @contextmanager
@@ -201,6 +220,15 @@ class TestDatabase(SessionDatabase):
             with self._borrow_connection() as connection:
                 self._release_sessions(connection)
                 self._refresh_objects()
+
+    def call(self, handler: Handler, event: Event) -> object:
+        """Also refuse the isolation level of the consumer's engine, as far as it is known without a connection."""
+        with suppress(UnboundExecutionError):  # a test need not configure the consumer's sessionmaker
+            session, engine = self._find_engine()
+            options = {**engine.get_execution_options(), **getattr(session, "execution_options", {})}
+            level = options.get("isolation_level") or getattr(engine.dialect, "_on_connect_isolation_level", None)
+            self.check_isolation(str(level).lower().replace("_", " "))
+        return super().call(handler, event)
 
     @contextmanager
     def _borrow_connection(self) -> Iterator[Connection]:

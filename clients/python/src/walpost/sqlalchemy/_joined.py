@@ -1,7 +1,7 @@
 """A handler's session, which joins the consumer's transaction and otherwise behaves like a request's."""
 
 import inspect
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sized
 from contextlib import contextmanager
 from contextvars import Context, ContextVar, copy_context
 from functools import partial
@@ -67,6 +67,10 @@ class JoinedSession:
         self._has_begun = False  # whether the session's current transaction has the connection
         self._is_committing = False
         self._has_committed = False
+        self._has_given_bind = False  # whether the application holds the connection in place of an engine
+        self._committed_tasks: object = None
+        self._is_commit_a_repeat = False
+        self.has_written = False  # whether the session's current transaction has done more than read
         self.is_rolled_back = False
         self.has_begin_hooks = False
         self._held: list[tuple[Context, Callable[[], object]]] = []
@@ -80,7 +84,7 @@ class JoinedSession:
             self._replaced["execution_options"] = options
             vars(session)["execution_options"] = self._options
         session.join_transaction_mode = "rollback_only"
-        vars(session).update(get_bind=self._get_bind, close=lambda: None)
+        vars(session).update(get_bind=self._get_bind, close=self._forget_reads)
         receivers = {"after_begin": self._begin, "after_commit": self._commit, "after_transaction_end": self._end}
         self._events = {name: _Intercepted(session, name, receive) for name, receive in receivers.items()}  # type: ignore[arg-type]
 
@@ -96,6 +100,7 @@ class JoinedSession:
                     session.begin()  # the handler may only have added a hook
                 if session.in_transaction():
                     session.expire_on_commit = False  # the hooks read the objects
+                    self._is_commit_a_repeat = self._committed_tasks == self._summarize_tasks()
                     session.commit()
             return result
         except BaseException:
@@ -108,12 +113,12 @@ class JoinedSession:
         """Call the hooks after the real commit, and close the session. Expired objects load on that connection."""
         self._connection = connection
         self._require_open = lambda: None
-        while self._held:
-            context, call = self._held.pop(0)
+        for context, call in self._held:  # a finished call keeps its objects alive for the next
             try:
                 context.run(self._call_hook, call)
             except Exception:
                 logger.exception("A session's hook failed after the commit. Its event is applied, and is not retried")
+        self._held.clear()
         self._is_committing = True  # the end of a transaction that only hooks have begun is no news to them
         self._close()
 
@@ -122,7 +127,7 @@ class JoinedSession:
         session = self._session
         self._is_committing = False
         try:
-            if self._has_committed and not self.is_rolled_back and not session.in_transaction():
+            if (self._has_committed or self._held) and not self.is_rolled_back and not session.in_transaction():
                 session.begin()  # the hooks learn that the commit has not happened
             session.rollback()
         except Exception:
@@ -141,6 +146,21 @@ class JoinedSession:
         for name, intercepted in self._events.items():
             setattr(session.dispatch, name, intercepted.listeners)
 
+    def _forget_reads(self) -> None:
+        """Stand in for close(). The session forgets what it has read, but keeps its changes for the consumer."""
+        session = self._session
+        if session not in handlers_sessions or session.new or session.dirty or session.deleted:
+            return
+        session.expunge_all()
+        if (transaction := session.get_transaction()) and not (self.has_written or session.in_nested_transaction()):
+            self._is_committing = True  # its end is no rollback
+            transaction.close()
+
+    def _summarize_tasks(self) -> object:
+        """Return a value that changes when the application adds an after_commit hook, or queues a task in info."""
+        info = {key: (id(each), isinstance(each, Sized) and len(each)) for key, each in self._session.info.items()}
+        return list(self._events["after_commit"].listeners), info
+
     def _call_hook(self, call: Callable[[], object]) -> None:
         with self._running():
             call()
@@ -149,6 +169,7 @@ class JoinedSession:
     def _running(self) -> Iterator[None]:
         """Lend the connection to the session. A connection has no public way to remove an option."""
         usual_options = self._connection._execution_options
+        vars(self._connection)["execution_options"] = self._set_options
         self._is_running = True
         if self._has_begun:  # an earlier hook has read an object
             self._connection._execution_options = self._get_options(self._writer)
@@ -158,6 +179,16 @@ class JoinedSession:
         finally:
             self._is_running = False
             self._connection._execution_options = usual_options
+            del vars(self._connection)["execution_options"]
+
+    def _set_options(self, **options: Any) -> Connection:
+        """Stand in for the connection's execution_options(). An engine's would return a copy, and change nothing."""
+        if self._has_given_bind and _is_called_by_application():
+            raise RuntimeError(
+                "in a handler, session.get_bind() returns the consumer's connection, which execution_options() "
+                "would change in place: give the options to a statement, or to session.connection(execution_options=)"
+            )
+        return Connection.execution_options(self._connection, **options)
 
     def _get_bind(self, mapper: Any = None, clause: Any = None, **others: Any) -> Engine | Connection:
         """Return the consumer's connection for all that the session would write through its pool, reads included."""
@@ -173,6 +204,7 @@ class JoinedSession:
         self._require_open()
         if bind is not self._connection:
             self._choose_writer(bind.engine)
+        self._has_given_bind |= _is_called_by_application()
         return self._connection
 
     def _is_own(self, bind: Engine | Connection) -> bool:
@@ -206,6 +238,7 @@ class JoinedSession:
     def _begin(self, listeners: Any, session: Session, transaction: SessionTransaction, connection: Connection) -> None:
         if connection is not self._connection and self._is_own(connection):
             raise RuntimeError("the session has opened a second connection, outside its transaction: omit the bind")
+        self.has_written |= connection is not self._connection  # another engine's statements are not seen
         if connection is self._connection and transaction.parent is None:
             self._has_begun = True
             self.has_begin_hooks |= bool(listeners or self._writer.dispatch.begin)
@@ -213,7 +246,11 @@ class JoinedSession:
                 _refuse_early_hooks(self._writer, self._first_context)
                 self._refuse_early_session()
             self._writer.dispatch.begin(connection)  # its first call came before the handler chose a tenant
-        listeners(session, transaction, connection)
+        had_given_bind, self._has_given_bind = self._has_given_bind, False  # a hook gets a connection, and knows it
+        try:
+            listeners(session, transaction, connection)
+        finally:
+            self._has_given_bind |= had_given_bind
 
     def _refuse_early_session(self) -> None:
         """Fail if the factory would choose another database or schema with the variables that the handler has set."""
@@ -229,9 +266,11 @@ class JoinedSession:
     def _commit(self, listeners: Any, session: Session) -> None:
         if session.in_nested_transaction():
             listeners(session)
-        else:
-            self._is_committing = True
-            self._has_committed = True
+            return
+        self._is_committing = True
+        self._has_committed = True
+        self._committed_tasks = self._summarize_tasks()
+        if self.has_written or not self._is_commit_a_repeat:
             has_own_hooks = any(getattr(each, "__module__", "") != "walpost.sqlalchemy._emit" for each in listeners)
             self._hold([_remember_columns(session), *listeners] if has_own_hooks else listeners, session)
 
@@ -239,7 +278,7 @@ class JoinedSession:
         if transaction.parent is not None:
             listeners(session, transaction)
             return
-        self._has_begun = False
+        self._has_begun = self.has_written = False
         if self._is_committing:
             self._is_committing = False
             self._hold(listeners, session, transaction)
@@ -261,22 +300,34 @@ class JoinedSession:
 
 
 def _remember_columns(session: Session) -> Callable[[Session], None]:
-    """Return a hook that restores the objects' loaded columns.
+    """Return a hook that restores the objects' loaded columns, and their place in a session that was closed.
 
     In a request, after_commit hooks run before the objects expire. A later query could read another tenant's row.
     """
     saved = [
-        (state, {key: state.dict[key] for key in state.mapper.column_attrs.keys() if key in state.dict})
+        (state, state.obj(), {key: state.dict[key] for key in state.mapper.column_attrs.keys() if key in state.dict})
         for state in session.identity_map.all_states()
     ]
 
     def restore(_: Session) -> None:
-        for state, columns in saved:
-            if (instance := state.obj()) is not None:
+        for state, instance, columns in saved:
+            if instance is not None:
+                if state.session_id in (None, session.hash_key) and not state.was_deleted:
+                    state.session_id = session.hash_key
+                    session.identity_map.replace(state)
                 for key, value in columns.items():
                     set_committed_value(instance, key, value)
 
     return restore
+
+
+def _is_called_by_application() -> bool:
+    """Report whether the calling function's own caller is outside SQLAlchemy and walpost."""
+    frame = inspect.currentframe()
+    frame = frame and frame.f_back and frame.f_back.f_back
+    while frame and frame.f_code.co_name == "get_bind":  # a scoped or asynchronous session passes the call on
+        frame = frame.f_back
+    return frame is not None and not frame.f_globals.get("__name__", "").startswith(("sqlalchemy.", "walpost."))
 
 
 def _has_same_values(first: Mapping[Any, object], second: Mapping[Any, object]) -> bool:

@@ -27,8 +27,10 @@ class _Tester(BaseTester):
         return super().deliver(consumer, event)
 
     def _get_database(self, consumer: BaseConsumer[...] | None) -> Database:
-        factory = Session if consumer is None else cast("Consumer[Any]", consumer)._sessions
-        return TestDatabase(self._session, factory)
+        if consumer is None:
+            return TestDatabase(self._session, Session)
+        factory = cast("Consumer[Any]", consumer)._sessions
+        return TestDatabase(self._session, factory, may_lower_isolation=consumer._settings.read_committed)
 
 
 class OutboxTester(_Tester):
