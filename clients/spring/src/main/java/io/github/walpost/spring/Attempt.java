@@ -2,9 +2,11 @@ package io.github.walpost.spring;
 
 import io.github.walpost.spring.ConsumerSql.Row;
 import io.github.walpost.spring.Handlers.Handler;
+import java.sql.SQLException;
 import java.util.UUID;
 import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
+import org.springframework.dao.DataAccessException;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -91,6 +93,17 @@ final class Attempt {
         return row;
     }
 
+    /** Reads the event within the interceptors. A bookmark that is missing only there is in other tables, because parking checks it again. */
+    private Row readAgain() {
+        try {
+            return read();
+        } catch (DataAccessException e) {
+            Assert.state(!(e.getCause() instanceof SQLException cause && "WP001".equals(cause.getSQLState())),
+                    () -> "The connection of the event's tenant does not find the consumer's bookmark. " + inbox.sql().explainTenants());
+            throw e;
+        }
+    }
+
     /** Reads the event in advance, and applies it within the interceptors if it has a listener. */
     private void intercept() {
         transactions.peek(this::read, result -> handler == null);
@@ -140,7 +153,9 @@ final class Attempt {
 
     private Row apply(TransactionStatus status) {
         boolean intercepted = span != null;
-        if (read() == Row.NONE && intercepted) {
+        if (!intercepted) {
+            read();
+        } else if (readAgain() == Row.NONE) {
             status.setRollbackOnly();
         }
         if (handler == null) {

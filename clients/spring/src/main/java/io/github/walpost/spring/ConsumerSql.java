@@ -104,6 +104,11 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
                 + ". In either case, run walpost/consumer.sql from the starter's jar" + explainSchema("SCHEMA"), null);
     }
 
+    String explainTenants() {
+        return "All tenants must share the consumer's database. If the search path changes with the tenant, set walpost.consumers." + key
+                + ".schema to the tables' schema first";
+    }
+
     private static String explainSchema(String schema) {
         return ". Flyway takes the schema from the consumer's settings, Liquibase from spring.liquibase.parameters.walpost.schema=" + schema
                 + ", and psql from set walpost.schema = '" + schema + "'";
@@ -191,7 +196,7 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
             if (e.getCause() instanceof SQLException cause && cause.getSQLState() != null) {
                 if (OUTDATED_STATES.contains(cause.getSQLState())) {
                     throw new Fault(Fault.describe(e) + "\n  " + OUTDATED + (settings.schema() != null ? explainSchema(settings.schema())
-                            : ". If the search path changes with the tenant, set walpost.consumers." + key + ".schema to the tables' schema first"), e);
+                            : ". " + explainTenants()), e);
                 }
                 if (FAULT_STATES.contains(cause.getSQLState())) {
                     throw new Fault(withProperties(Fault.describe(e)), e);

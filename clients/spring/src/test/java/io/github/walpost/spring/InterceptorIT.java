@@ -22,6 +22,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.flywaydb.core.Flyway;
 import org.hibernate.annotations.TenantId;
 import org.hibernate.context.spi.CurrentTenantIdentifierResolver;
 import org.hibernate.engine.jdbc.connections.spi.AbstractDataSourceBasedMultiTenantConnectionProviderImpl;
@@ -211,6 +212,17 @@ class InterceptorIT {
         application.withBean(OutboxInterceptor.class, () -> SET_TENANT)
                 .run(context -> context.getBean(OutboxTester.class).deliver(placed("routed").withTenantId("a")));
         assertThat(TestService.connect(tenantUrl).queryForList("table effects", String.class)).containsExactly("routed");
+    }
+
+    @Test
+    void aTenantWithConsumersTablesOfItsOwnParksItsEventWithTheCause() throws Exception {
+        String tenantUrl = TestService.createSchema();
+        Flyway.configure().dataSource(tenantUrl, null, null).locations("classpath:walpost/flyway/consumer").load().migrate();
+        TestTopic topic = TestTopic.create(1);
+        topic.send(placed("routed").withTenantId("a"));
+        TestService.withJdbc().withPropertyValues(topic.consumer()).withPropertyValues("walpost.auto-startup=true").withBean(Inserter.class)
+                .withBean(DataSource.class, () -> new Router(TestService.createSchema(), tenantUrl)).withBean(OutboxInterceptor.class, () -> SET_TENANT)
+                .run(context -> awaitRows(context, "select error like '%walpost.consumers.billing.schema%' from parked_events", "t"));
     }
 
     /** Misbehaves as the event's aggregate id says. */
