@@ -91,7 +91,7 @@ func TestSpringStarter(t *testing.T) {
 	tier.Long(t, tier.Clients)
 	t.Parallel()
 	runStarterTests(t, "*Test,*IT,!"+springIdioms,
-		"BatchIT", "BookmarkIT", "DeployIT", "EntityIT", "EventTest", "FailureIT", "InterceptorIT", "KafkaIT", "ListenerIT",
+		"BatchIT", "BookmarkIT", "DeployIT", "EntityIT", "EventTest", "FailureIT", "InterceptorIT", "KafkaAdminTest", "KafkaIT", "ListenerIT",
 		"MigrationIT", "OperationsIT", "OutboxIT", "PayloadIT", "RoundTripIT", "SliceIT", "TracingIT")
 }
 

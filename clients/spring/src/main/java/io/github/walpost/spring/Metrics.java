@@ -1,7 +1,6 @@
 package io.github.walpost.spring;
 
 import java.time.Duration;
-import org.apache.kafka.clients.admin.Admin;
 import org.springframework.kafka.core.ConsumerFactory;
 
 /** One consumer's metrics. The methods do nothing by default, because Micrometer is optional. */
@@ -19,7 +18,7 @@ interface Metrics {
     default void instrument(ConsumerFactory<byte[], byte[]> factory) {}
 
     /** Keeps the gauges of a running consumer up to date, until {@link #unwatch}. */
-    default void watch(Runner runner, Admin admin) {}
+    default void watch(Runner runner, KafkaAdmin admin) {}
 
     default void unwatch() {}
 }

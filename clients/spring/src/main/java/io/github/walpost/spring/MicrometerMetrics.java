@@ -11,7 +11,6 @@ import java.util.function.Function;
 import java.util.function.ToDoubleFunction;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
-import org.apache.kafka.clients.admin.Admin;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.kafka.core.ConsumerFactory;
@@ -95,7 +94,7 @@ final class MicrometerMetrics implements Metrics {
     }
 
     @Override
-    public void watch(Runner runner, Admin admin) {
+    public void watch(Runner runner, KafkaAdmin admin) {
         watcher = Watcher.start(runner, sql, transactions, admin);
     }
 

@@ -15,7 +15,6 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
-import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.ListOffsetsOptions;
 import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.consumer.Consumer;
@@ -49,7 +48,7 @@ final class Runner {
     private final List<Reader> readers = new ArrayList<>();
     private final List<MessageListenerContainer> containers = new ArrayList<>();
     /** Asks Kafka about offsets and topics. A reading client's request would wait for its pending fetch. */
-    private final Admin admin;
+    private final KafkaAdmin admin;
     private final ScheduledExecutorService retryTimer;
     private final ScheduledExecutorService sweepTimer;
     private final Blockage retrying = new Blockage("retrying parked events");
@@ -84,9 +83,7 @@ final class Runner {
             readers.add(new Reader(this, inbox));
             containers.add(createContainer(factory, readers.get(i), i));
         }
-        Map<String, Object> adminConfig = new HashMap<>(config);
-        adminConfig.put(ConsumerConfig.CLIENT_ID_CONFIG, "walpost-" + name + "-admin");
-        this.admin = Admin.create(adminConfig);
+        this.admin = new KafkaAdmin(config, "walpost-" + name + "-admin");
     }
 
     private MessageListenerContainer createContainer(ConsumerFactory<byte[], byte[]> factory, Reader reader, int number) {
@@ -213,15 +210,14 @@ final class Runner {
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         } finally {
-            admin.close(Duration.ZERO);
+            admin.close();
         }
     }
 
     /** Returns the offset of the oldest record that a partition still has. */
     long queryEarliestOffset(TopicPartition partition, Duration timeout) {
         ListOffsetsOptions options = new ListOffsetsOptions().timeoutMs((int) timeout.toMillis());
-        return admin.listOffsets(Map.of(partition, OffsetSpec.earliest()), options).partitionResult(partition)
-                .toCompletionStage().toCompletableFuture().join().offset();
+        return admin.ask(client -> client.listOffsets(Map.of(partition, OffsetSpec.earliest()), options).partitionResult(partition)).offset();
     }
 
     boolean isStopping() {

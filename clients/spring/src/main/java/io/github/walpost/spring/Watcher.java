@@ -1,17 +1,15 @@
 package io.github.walpost.spring;
 
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
-import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.OffsetSpec;
-import org.apache.kafka.common.KafkaFuture;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 import org.jspecify.annotations.Nullable;
@@ -30,21 +28,21 @@ final class Watcher {
 
     private final Runner runner;
     private final ConsumerSql sql;
-    private final Admin admin;
+    private final KafkaAdmin admin;
     private final ScheduledExecutorService timers;
     /** The tallies by reason, or null while the database is unreachable. */
     private volatile @Nullable Map<String, Tally> tallies;
     private volatile Map<TopicPartition, Long> ends = Map.of();
     private volatile int missingTopics;
 
-    private Watcher(Runner runner, ConsumerSql sql, Admin admin) {
+    private Watcher(Runner runner, ConsumerSql sql, KafkaAdmin admin) {
         this.runner = runner;
         this.sql = sql;
         this.admin = admin;
         this.timers = Executors.newScheduledThreadPool(3, new CustomizableThreadFactory("walpost-" + sql.name() + "-metrics-"));
     }
 
-    static Watcher start(Runner runner, ConsumerSql sql, Transactions transactions, Admin admin) {
+    static Watcher start(Runner runner, ConsumerSql sql, Transactions transactions, KafkaAdmin admin) {
         Watcher watcher = new Watcher(runner, sql, admin);
         watcher.repeat(TABLES_INTERVAL, () -> transactions.queryInPlain(watcher::readTallies), tallies -> watcher.tallies = tallies);
         watcher.repeat(KAFKA_INTERVAL, watcher::readEnds, ends -> watcher.ends = ends == null ? watcher.ends : ends);
@@ -77,20 +75,18 @@ final class Watcher {
                 .stream().collect(Collectors.toMap(Map.Entry::getKey, Map.Entry::getValue));
     }
 
-    private Map<TopicPartition, Long> readEnds() throws ExecutionException, InterruptedException {
+    private Map<TopicPartition, Long> readEnds() {
         Map<TopicPartition, OffsetSpec> wanted = runner.unread().keySet().stream().collect(Collectors.toMap(id -> id, id -> OffsetSpec.latest()));
-        return admin.listOffsets(wanted).all().get().entrySet().stream().collect(Collectors.toMap(Map.Entry::getKey, end -> end.getValue().offset()));
+        return admin.ask(client -> client.listOffsets(wanted).all()).entrySet().stream()
+                .collect(Collectors.toMap(Map.Entry::getKey, end -> end.getValue().offset()));
     }
 
-    private int countMissingTopics() throws ExecutionException, InterruptedException {
+    private int countMissingTopics() {
         int missing = 0;
-        for (KafkaFuture<?> topic : admin.describeTopics(sql.settings().topics()).topicNameValues().values()) {
+        for (String topic : sql.settings().topics()) {
             try {
-                topic.get();
-            } catch (ExecutionException e) {
-                if (!(e.getCause() instanceof UnknownTopicOrPartitionException)) {
-                    throw e;
-                }
+                admin.ask(client -> client.describeTopics(List.of(topic)).allTopicNames());
+            } catch (UnknownTopicOrPartitionException e) {
                 missing++;
             }
         }
