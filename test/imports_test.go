@@ -163,7 +163,7 @@ var mayImport = map[string][]string{
 		"checkpoint", "internal/command", "internal/command/recovercmd", "internal/command/slotcmd", "internal/config",
 		"internal/config/connection", "internal/debezium", "internal/diagnose/page", "internal/diagnose/status", "internal/observe/admin",
 		"internal/diagnose", "internal/observe/tracing", "internal/pg", "internal/record/tables", "internal/relay",
-		"internal/relay/health", "internal/relay/job", "internal/wire", "slot", "slot/catalog",
+		"internal/relay/health", "internal/relay/job", "internal/source/watch", "internal/wire", "slot", "slot/catalog",
 	},
 
 	"internal/debezium": {
@@ -339,7 +339,7 @@ var mayImport = map[string][]string{
 	"internal/source/startup": {
 		"checkpoint", "internal/config", "internal/debezium/takeover", "internal/kafka/dedup", "internal/pg", "internal/pg/stored",
 		"internal/record/route", "internal/record/rows", "internal/record/tablecheck", "internal/record/tables", "internal/relay",
-		"internal/relay/health", "internal/relay/job", "internal/relay/snapshot", "internal/source/readers", "internal/source/setup",
+		"internal/relay/snapshot", "internal/source/readers", "internal/source/setup",
 		"internal/source/topology", "sink", "slot", "slot/catalog",
 	},
 	"internal/source/topology": {
@@ -373,7 +373,8 @@ var onlyIn = []struct {
 		[]string{"internal/diagnose/status", "slot/...", "decoder", "checkpoint", "internal/pg/streaming", "internal/relay/poll", "internal/record/event", "internal/relay", "internal/relay/audit", "internal/relay/health", "internal/relay/quarantine", "internal/relay/continuity", "internal/relay/outboxes", "internal/relay/progress", "internal/relay/backfill", "internal/relay/snapshot", "internal/relay/guard", "internal/diagnose", "internal/source/setup", "internal/debezium/offsets", "internal/debezium/takeover", "internal/wire", "internal/record/rows", "internal/source/topology", "internal/record/rowchange", "internal/source", "internal/source/readers", "internal/command/..."}},
 	{"github.com/jackc/pgx/v5", "only these packages run SQL; the relay's loop and the sink do not",
 		[]string{
-			"internal/config", // only for the type of connection settings
+			"internal/config",         // only for the type of connection settings
+			"internal/source/startup", // only to lend a connection to package checkpoint
 			"internal/diagnose/status", "slot/...", "checkpoint", "internal/pg", "internal/relay/poll/...", "internal/source/setup", "internal/wire", "internal/relay/retention", "internal/observe/verify", "internal/relay/guard", "internal/record/rows", "internal/relay/snapshot", "internal/source/topology", "internal/source/cleanup", "internal/record/tablecheck", "internal/source", "internal/config/connection", "internal/command/...",
 			"internal/debezium", "internal/debezium/columninfo", "internal/source/watch", "internal/relay/job", "internal/source/shares", "internal/debezium/start", "internal/debezium/takeover", "internal/source/readers",
 			"outbox", "outbox/outboxtest", "outbox/outboxkafka", "outbox/outboxotel", "internal/record/mapping", "internal/diagnose/check", "internal/record/tables", "internal/record/zone",
