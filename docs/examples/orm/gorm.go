@@ -20,8 +20,6 @@ func placeWithGORM(ctx context.Context, db *gorm.DB, w *outbox.Writer, id string
 
 func handleWithGORM(handlers *outbox.Handlers[*sql.Tx], db *gorm.DB) {
 	outbox.On(handlers, "Placed", func(ctx context.Context, tx *sql.Tx, _ outbox.Message, order Order) error {
-		session := db.WithContext(ctx)
-		session.Statement.ConnPool = tx
-		return session.Create(&order).Error
+		return joinGORM(ctx, db, tx).Create(&order).Error
 	})
 }

@@ -25,8 +25,6 @@ type idiom[DB any] struct {
 	run func(context.Context, DB) error
 	// cause is part of the parked event's error. If it is empty, the handler must give the request's rows.
 	cause string
-	// enclosed makes the request run the function in GORM's Transaction.
-	enclosed bool
 }
 
 const endsTransaction = "a handler must not commit or roll back"
@@ -131,33 +129,45 @@ var gormIdioms = map[string]idiom[*gorm.DB]{
 		err := db.Transaction(func(tx *gorm.DB) error { return tx.Create(&hookedOrder{"refused"}).Error })
 		return errors.Join(expected(err, errUndo), db.Create(&Order{"b"}).Error)
 	}},
-	// Within any transaction, GORM leaves out its default one, so nothing undoes a Create whose error is caught.
-	"a hook that refuses": {enclosed: true, run: func(_ context.Context, db *gorm.DB) error {
+	"a hook that refuses": {run: func(_ context.Context, db *gorm.DB) error {
 		return errors.Join(expected(db.Create(&hookedOrder{"refused"}).Error, errUndo), db.Create(&Order{"b"}).Error)
 	}},
 	"CreateInBatches and OnConflict": {run: func(_ context.Context, db *gorm.DB) error {
 		return db.Clauses(clause.OnConflict{DoNothing: true}).CreateInBatches([]Order{{"a"}, {"b"}, {"a"}}, 1).Error
 	}},
-	"Begin and Commit without checks": {cause: endsTransaction, run: func(_ context.Context, db *gorm.DB) error {
+	"Begin and Commit without checks": {run: func(_ context.Context, db *gorm.DB) error {
 		tx := db.Begin()
 		tx.Create(&Order{"a"})
 		tx.Commit()
 		return nil
 	}},
-	"Begin and Commit": {cause: gorm.ErrInvalidTransaction.Error(), run: func(_ context.Context, db *gorm.DB) error {
+	"Begin and Commit": {run: func(_ context.Context, db *gorm.DB) error {
 		tx := db.Begin()
+		defer tx.Rollback()
 		if tx.Error != nil {
 			return tx.Error
 		}
 		return errors.Join(tx.Create(&Order{"a"}).Error, tx.Commit().Error)
 	}},
-	"Begin and Rollback": {cause: endsTransaction, run: func(_ context.Context, db *gorm.DB) error {
+	"Begin and Rollback": {run: func(_ context.Context, db *gorm.DB) error {
 		tx := db.Begin()
 		tx.Create(&Order{"a"})
 		tx.Rollback()
 		return db.Create(&Order{"b"}).Error
 	}},
-	"a duplicate key that is caught": {cause: "25P02", run: func(_ context.Context, db *gorm.DB) error {
+	"a serializable Begin": {cause: "isolation level", run: func(_ context.Context, db *gorm.DB) error {
+		tx := db.Begin(&sql.TxOptions{Isolation: sql.LevelSerializable})
+		if tx.Error != nil {
+			return tx.Error
+		}
+		return errors.Join(tx.Create(&Order{"a"}).Error, tx.Commit().Error)
+	}},
+	"a session that prepares": {run: func(_ context.Context, db *gorm.DB) error {
+		var seen int64 // a statement that the request has prepared must see the handler's row
+		err := errors.Join(db.Create(&Order{"a"}).Error, db.Session(&gorm.Session{PrepareStmt: true}).Model(&Order{}).Count(&seen).Error)
+		return errors.Join(err, db.Create(&Order{fmt.Sprint(seen)}).Error)
+	}},
+	"a duplicate key that is caught": {run: func(_ context.Context, db *gorm.DB) error {
 		db.Create(&Order{"a"})
 		if db.Create(&Order{"a"}).Error == nil {
 			return errors.New("the key is not unique")
@@ -192,17 +202,8 @@ func TestGORMIdioms(t *testing.T) {
 	r, ctx := newRig(t), t.Context()
 	for name, idiom := range gormIdioms {
 		t.Run(name, func(t *testing.T) {
-			request := func(db *gorm.DB) error { return idiom.run(ctx, db) }
-			if idiom.enclosed {
-				requireError(t, r.gorm.Transaction(request), nil)
-			} else {
-				requireError(t, request(r.gorm.WithContext(ctx)), nil)
-			}
-			handler := onFirst(func(ctx context.Context, tx *sql.Tx) error {
-				session := r.gorm.WithContext(ctx)
-				session.Statement.ConnPool = tx
-				return idiom.run(ctx, session)
-			})
+			requireError(t, idiom.run(ctx, r.gorm.WithContext(ctx)), nil)
+			handler := onFirst(func(ctx context.Context, tx *sql.Tx) error { return idiom.run(ctx, joinGORM(ctx, r.gorm, tx)) })
 			r.compareHandler(t, idiom.cause, func(ms []outbox.Message) ([]outbox.Result, error) {
 				return must(outbox.NewSQLConsumer(r.db, idiomOptions())).ProcessBatchSQL(ctx, ms, handler)
 			})
