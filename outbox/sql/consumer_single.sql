@@ -113,3 +113,10 @@ begin
     return next received;
   end loop;
 end $$;
+
+-- walpost_forbid_commit opens a cursor that keeps a handler from ending the transaction, and that the caller closes before its commit.
+-- PostgreSQL evaluates a held cursor at the commit, which then fails. After a rollback, the cursor is missing.
+create or replace function {schema}walpost_forbid_commit() returns boolean language sql as $$
+  declare "a handler must not commit or roll back" cursor with hold for select current_setting('a handler must not commit');
+  select true
+$$;

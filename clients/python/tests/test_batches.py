@@ -136,7 +136,7 @@ def round_trips(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[bytes]]:
 
 @pytest.mark.parametrize("driver", ["plain", "psycopg", "psycopg2", "async+psycopg", "async+asyncpg", "django"])
 def test_an_event_costs_no_further_round_trip(db: psycopg.Connection, round_trips: list[bytes], driver: str) -> None:
-    """An event needs BEGIN, receive_one and COMMIT. asyncpg also needs its probe."""
+    """An event needs BEGIN, receive_one and COMMIT. Other drivers than psycopg 3 close the cursor separately."""
     engine: Any = None
     if driver == "plain":
         billing = walpost.psycopg.Consumer(frameworks.URL, **BILLING)
@@ -162,4 +162,4 @@ def test_an_event_costs_no_further_round_trip(db: psycopg.Connection, round_trip
 
     billing.on("Placed")(do_nothing if engine else lambda *_: None)
     count = asyncio.run(sqlalchemy.util.greenlet_spawn(consume)) if engine else consume()
-    assert count == (4 if driver.endswith("asyncpg") else 3)
+    assert count == (4 if driver.endswith(("asyncpg", "psycopg2")) else 3)

@@ -86,6 +86,13 @@ def commit_on_the_drivers_connection(number: int) -> None:
     Item.objects.create(id=-number)
 
 
+@idioms.add(parked="must not commit")
+def commit_on_the_drivers_cursor(number: int) -> None:
+    Item.objects.create(id=number)
+    connection.connection.cursor().execute("commit")
+    Item.objects.create(id=-number)
+
+
 @idioms.add(parked="ended its transaction")
 def rollback_on_the_drivers_connection(number: int) -> None:
     Item.objects.create(id=number)

@@ -43,13 +43,25 @@ def rollback_of_the_outer_block(db: Connection, number: int) -> None:
     db.execute(INSERT, [-number])
 
 
-@idioms.add(parked="commit()")
+@idioms.add(parked="connection.transaction()")
 def explicit_commit(db: Connection, number: int) -> None:
     db.execute(INSERT, [number])
     db.commit()
 
 
-@idioms.add(parked="rollback()")
+@idioms.add(parked="ended its transaction")
+def commit_through_libpq(db: Connection, number: int) -> None:
+    db.execute(INSERT, [number])
+    db.pgconn.exec_(b"commit")
+    db.execute(INSERT, [-number])
+
+
+@idioms.add(parked="must not commit")
+def commit_amid_a_script(db: Connection, number: int) -> None:
+    db.execute(f"insert into item values ({number}); commit; insert into item values (-{number})")
+
+
+@idioms.add(parked="connection.transaction()")
 def explicit_rollback(db: Connection, number: int) -> None:
     db.execute(INSERT, [number])
     db.rollback()

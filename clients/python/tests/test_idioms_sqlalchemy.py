@@ -231,6 +231,13 @@ def connection_of_the_bind(session: Session, number: int) -> None:
         calls.append(connection.scalar(text("select 1")))
 
 
+@idioms.add(parked="must not commit")
+def commit_on_the_drivers_cursor(session: Session, number: int) -> None:
+    session.execute(sa.insert(Item).values(id=number))
+    session.connection().connection.cursor().execute("commit")
+    session.execute(sa.insert(Item).values(id=-number))
+
+
 @idioms.add(parked="ended its transaction", only="sync")
 def commit_beneath_the_pools_proxy(session: Session, number: int) -> None:
     session.execute(sa.insert(Item).values(id=number))

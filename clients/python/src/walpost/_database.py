@@ -21,6 +21,10 @@ FAILED = 3
 # READ_ONLY is the SQLSTATE of a write on a read-only connection, which stays so after a failover has ended.
 READ_ONLY = "25006"
 
+# _ALLOW_COMMIT closes the cursor of the SQL function walpost_forbid_commit, which fails any commit before it.
+_ALLOW_COMMIT = 'close "a handler must not commit or roll back"'
+# The usual ways to end a transaction are also refused before they reach the server, because the cursor ends with the
+# transaction, and a handler that went on could commit the rest of its work.
 _ENDS_TRANSACTION = re.compile(
     r"(^\s*end|(^|;)\s*(commit|rollback|abort))(\s+(work|transaction|and|no|chain))*\s*(;\s*)?$", re.IGNORECASE
 )
@@ -91,8 +95,9 @@ class Database(ABC):
         if isinstance(sql, str) and _OUTLIVES_TRANSACTION.search(sql):
             self._has_leftovers = True
 
-    def probe(self) -> None:  # noqa: B027
-        """Fail if a handler has caught a statement's error that the driver's status does not show."""
+    def finish(self) -> None:
+        """Let the transaction commit, or fail if a handler has spoilt it. No statement may follow in its block."""
+        self.query(f"{_ALLOW_COMMIT}; commit" if self._can_commit_in_sql() else _ALLOW_COMMIT)
 
     def clear(self) -> None:  # noqa: B027
         """Fail a batch before its next handler, if handlers must not share a transaction."""
@@ -100,6 +105,10 @@ class Database(ABC):
     def is_reusable(self) -> bool:
         """Report whether another transaction can follow on this connection."""
         return not self._has_leftovers
+
+    def _can_commit_in_sql(self) -> bool:
+        """Report whether the transaction is the consumer's, and its driver sends no second COMMIT, as psycopg 3."""
+        return False
 
     @contextmanager
     def _refusing(self, connection: object, *methods: str) -> Iterator[None]:

@@ -1,8 +1,7 @@
 """The calls of the consumer's SQL functions, which hold all rules. See docs/reference/consumer-sql.md."""
 
 import sys
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterable, Sequence
 from datetime import timedelta
 from functools import lru_cache
 from typing import Any, NamedTuple
@@ -74,6 +73,7 @@ class Functions:
     """One consumer's calls, in the caller's transaction. An error that needs an operator is a ConsumerStoppedError.
 
     With the JSON of the instance's handlers, the database decides on the events that have none.
+    After a delivery whose outcome is apply, the transaction cannot commit before Database.finish.
     """
 
     def __init__(self, database: Database, settings: Settings, handlers: str | None = None) -> None:
@@ -82,6 +82,8 @@ class Functions:
         self._settings = settings
         self._prefix = qualify(settings.schema, "")
         from_beginning = "null" if settings.from_beginning is None else bool(settings.from_beginning)
+        # The subquery runs at most once, also for a batch.
+        self._result = f"{_RESULT}, case outcome when 'apply' then (select {self._prefix}walpost_forbid_commit()) end"
         self._options = f"{from_beginning}, {bool(settings.any_id)}"
 
     def require_version(self) -> None:
@@ -133,12 +135,12 @@ class Functions:
 
     def receive_one(self, position: int | None, record: Record) -> Delivery:
         function = f"receive_one(%s, %s::bigint, {_RECORD}, {self._options}, %s::text::jsonb)"
-        rows = self._select(_RESULT, function, position, *_to_arguments(record), self._handlers)
+        rows = self._select(self._result, function, position, *_to_arguments(record), self._handlers)
         return _to_delivery(rows, record.topic, record.value, record.headers)
 
     def receive_batch(self, position: int, records: Sequence[Record]) -> list[Delivery]:
         rows = self._select(
-            _RESULT,
+            self._result,
             f"receive_batch(%s, %s, {_BATCH}, {self._options}, %s::text::jsonb)",
             position,
             records[0].topic,
@@ -155,7 +157,7 @@ class Functions:
 
     def retry_one(self, due: UUID | None) -> Delivery | None:
         """Release the next event of a due event's aggregate, or with None that of any aggregate that is due."""
-        columns = f"{_RESULT}, topic, payload, header_names, header_values"
+        columns = f"{self._result}, topic, payload, header_names, header_values"
         rows = self._select(columns, "retry_one(%s, %s::uuid, %s::text::jsonb)", due and str(due), self._handlers)
         if not rows:
             return None
@@ -182,19 +184,6 @@ class Functions:
                      where consumer = %s and reason = 'stale' group by reason"""
         source = f"consumer_health where consumer = %s union all {stale}"
         return self._select("reason, events, oldest_seconds", source, self._settings.group)
-
-    @contextmanager
-    def keeping_transaction(self) -> Iterator[None]:
-        """Fail if the block commits, rolls back, or catches a statement's error.
-
-        PostgreSQL evaluates a held cursor at the commit, which then fails. After a rollback, the cursor is missing.
-        """
-        cursor = '"a handler must not roll back"'
-        self.database.query(
-            f"declare {cursor} cursor with hold for select current_setting('a handler must not commit')"
-        )
-        yield
-        self.database.query(f"close {cursor}")
 
     def sweep(self) -> None:
         arguments = [self._settings.group, self._settings.sweep_keep]

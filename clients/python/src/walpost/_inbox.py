@@ -92,7 +92,7 @@ class Inbox:
         handled = 0
         try:
             sql = self.sql
-            with sql.database.transaction(), sql.keeping_transaction():
+            with sql.database.transaction():
                 deliveries = sql.receive_batch(position, records)
                 for delivery, record in zip(deliveries, records, strict=True):
                     if self._stop.is_set() or time.monotonic() - began > _LONGEST_BATCH:
@@ -101,6 +101,8 @@ class Inbox:
                         sql.database.clear()
                         self._handlers.call(sql.database, delivery.event, (record.partition, record.offset))
                         handled += 1
+                if handled:
+                    sql.database.finish()
         except Exception as error:
             logger.info("Consumer %s repeats a batch one by one: %s", self._settings.group, describe(error))
             self._recover()
@@ -138,7 +140,7 @@ class Inbox:
                 if delivery is not None and delivery.outcome == "apply" and delivery.event is not None:
                     handled = delivery.event
                     self._handlers.call(sql.database, handled, place)
-                    sql.database.probe()
+                    sql.database.finish()
         except Exception as error:
             if handled is None:
                 raise

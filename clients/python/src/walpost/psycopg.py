@@ -2,11 +2,11 @@
 
 import json
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from typing import Any, Unpack
 from uuid import UUID
 
-from psycopg import AsyncConnection, BaseConnection, Connection, IsolationLevel, Rollback
+from psycopg import AsyncConnection, BaseConnection, Connection, Error, IsolationLevel, Rollback
 from psycopg.adapt import PyFormat
 from psycopg.rows import tuple_row
 from psycopg.sql import Composable
@@ -107,20 +107,14 @@ class _Database(Database):
         self._cursor.execute(sql, parameters, prepare=None if parameters else False)
         return [] if self._cursor.rownumber is None else self._cursor.fetchall()
 
-    def query_in_autocommit(self, sql: str, parameters: Sequence[object]) -> None:
-        self._connection.autocommit = True  # the sweep's connection has no other use
-        self.query(sql, parameters)
-
-    def is_reusable(self) -> bool:
-        return super().is_reusable() and self._get_status() == IDLE
-
     def _invoke(self, handler: Handler, event: Event) -> object:
         connection = self._connection
         usual_cursor, connection.cursor_factory = connection.cursor_factory, self._checked_cursor
         usual_rows = connection.row_factory
         try:
-            return handler(event, connection)
-        except Rollback as error:  # the transaction's block would swallow it
+            with self._refusing(connection, "commit", "rollback"):
+                return handler(event, connection)
+        except Rollback as error:  # a test's transaction block would swallow it
             raise RuntimeError("the handler rolled the transaction back") from error
         finally:
             connection.cursor_factory = usual_cursor
@@ -128,6 +122,30 @@ class _Database(Database):
 
     def _get_status(self) -> int:
         return self._connection.pgconn.transaction_status
+
+
+class _ConsumerDatabase(_Database):
+    """A connection that only the consumer uses, and that is not in autocommit."""
+
+    @contextmanager
+    def transaction(self) -> Iterator[None]:
+        try:
+            yield
+            self._connection.commit()
+        except BaseException:
+            with suppress(Error):  # the connection is then not reusable
+                self._connection.rollback()
+            raise
+
+    def query_in_autocommit(self, sql: str, parameters: Sequence[object]) -> None:
+        self._connection.autocommit = True  # the sweep's connection has no other use
+        self.query(sql, parameters)
+
+    def is_reusable(self) -> bool:
+        return super().is_reusable() and self._get_status() == IDLE
+
+    def _can_commit_in_sql(self) -> bool:
+        return True
 
 
 class Consumer(BaseConsumer[[Event, Connection[Any]]]):
@@ -153,7 +171,7 @@ class Consumer(BaseConsumer[[Event, Connection[Any]]]):
         with closing(Connection.connect(database) if isinstance(database, str) else database()) as connection:
             connection.commit()  # the function may have run SET
             connection.autocommit = False  # no statement commits by itself after a handler has ended the transaction
-            own = _Database(connection, may_lower_isolation=self._settings.read_committed)
+            own = _ConsumerDatabase(connection, may_lower_isolation=self._settings.read_committed)
             with own.transaction():
                 [(level,)] = own.query("show transaction_isolation")
             connection.isolation_level = IsolationLevel.READ_COMMITTED

@@ -124,6 +124,9 @@ class ConsumerDatabase(AliasDatabase):
         self._enable_autocommit()
         self.query(sql, parameters)
 
+    def _can_commit_in_sql(self) -> bool:
+        return self._callbacks is not None and self._connection.Database.__name__ == "psycopg"
+
     def _enable_autocommit(self) -> None:
         if not self._connection.get_autocommit():  # with "AUTOCOMMIT": False, atomic() would not commit
             self._connection.set_autocommit(True)

@@ -100,16 +100,17 @@ class SessionDatabase(Database):
         if self._running is not None and not _READS.match(str(sql)):
             self._running.has_written = True
 
-    def probe(self) -> None:
-        if self._connection.dialect.driver == "asyncpg":
-            await_only(self._get_driver().execute("select"))
-
     def clear(self) -> None:
         if self._has_begin_hooks:
             raise RuntimeError("what an after_begin hook sets for one handler would reach the next")
 
     def is_reusable(self) -> bool:
         return True  # each transaction takes its connection from the pool, as a request does
+
+    def _can_commit_in_sql(self) -> bool:
+        connection = self._connection
+        is_own = not connection.in_nested_transaction()
+        return is_own and connection.dialect.driver == "psycopg" and not connection.dispatch.commit
 
     def _find_engine(self) -> tuple[Session, Engine]:
         return (copy_context() if self._context is None else self._context.copy()).run(find_engine, self._factory)
@@ -154,7 +155,6 @@ class SessionDatabase(Database):
         vars(connection).update(begin=self._refuse_begin, connect=self._refuse_begin)
         _handling[connection] = self
         try:
-            # A commit would record the event as applied before its handler has finished.
             with (
                 self._refusing(connection, "commit"),
                 self._refusing(connection.connection, "commit"),

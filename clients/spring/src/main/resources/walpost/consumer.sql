@@ -1511,6 +1511,12 @@ begin
     return next received;
   end loop;
 end $$;
+-- walpost_forbid_commit opens a cursor that keeps a handler from ending the transaction, and that the caller closes before its commit.
+-- PostgreSQL evaluates a held cursor at the commit, which then fails. After a rollback, the cursor is missing.
+create or replace function {schema}walpost_forbid_commit() returns boolean language sql as $$
+  declare "a handler must not commit or roll back" cursor with hold for select current_setting('a handler must not commit');
+  select true
+$$;
 -- walpost_is_known is true if the tables have an event, a position or a group of the consumer. A floor does not count,
 -- because a sweep creates one for any name. The first query needs only the privileges of a sweep.
 create or replace function {schema}walpost_is_known(name text) returns boolean language plpgsql as $$

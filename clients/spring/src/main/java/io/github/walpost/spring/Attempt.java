@@ -175,6 +175,7 @@ final class Attempt {
         }
         if (!status.isNewTransaction()) { // a test's transaction does not commit, so nothing else would check the deferred constraints
             guard.flushAndCheck();
+            guard.allowCommit();
             transactions.database().jdbc().execute("set constraints all immediate; set constraints all deferred");
         }
         return row;
@@ -195,6 +196,7 @@ final class Attempt {
         @Override
         public void beforeCommit(boolean readOnly) {
             guard.flushAndCheck();
+            guard.finish();
             committing = true;
         }
 

@@ -12,13 +12,6 @@ import org.springframework.util.Assert;
 
 /** One transaction for consecutive records of a partition. It commits whole or not at all. */
 record Batch(Inbox inbox, long position, List<ConsumerRecord<byte[], byte[]>> records, BooleanSupplier stopping) {
-    /**
-     * Makes a COMMIT fail, because that evaluates the open holdable cursors. A listener's COMMIT would
-     * otherwise record the batch's later events as applied before their listeners have run.
-     */
-    private static final String FORBID_COMMIT =
-            "declare walpost_batch cursor with hold for select ('A listener must not commit. ' || random())::integer";
-    private static final String ALLOW_COMMIT = "close walpost_batch";
     /** The time after which a batch calls no further listener, and so gives up its locks. */
     private static final Duration TIME_LIMIT = Duration.ofSeconds(5);
 
@@ -33,7 +26,6 @@ record Batch(Inbox inbox, long position, List<ConsumerRecord<byte[], byte[]>> re
     private Result applyAll(TransactionStatus status) {
         long started = System.nanoTime();
         Database database = inbox.transactions().database();
-        database.jdbc().execute(FORBID_COMMIT);
         List<Row> rows = inbox.sql().receiveBatch(position, records, inbox.handlers());
         TransactionGuard guard = new TransactionGuard(database, status);
         SharedSession session = database.jpa() == null ? null : database.jpa().shareSession();
@@ -53,7 +45,9 @@ record Batch(Inbox inbox, long position, List<ConsumerRecord<byte[], byte[]>> re
                 handled++;
             }
         }
-        database.jdbc().execute(ALLOW_COMMIT);
+        if (handled > 0) {
+            guard.allowCommit();
+        }
         return new Result(rows, handled);
     }
 

@@ -38,7 +38,7 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
     private static final String RECORD = "?, ?, ?, ?, ?, ?, ?, to_timestamp(nullif(?, -1) / 1000.0), ?, ?";
     /** The columns of an event whose record the caller has. */
     private static final String EVENT = "outcome, reason, event_id, aggregate_type, aggregate_id, event_type, aggregate_version, schema_version, "
-            + "occurred_at, tenant_id, traceparent, tracestate, " + TransactionGuard.MARK;
+            + "occurred_at, tenant_id, traceparent, tracestate";
     private static final RowMapper<Boolean> NOTHING = (row, number) -> true;
 
     /**
@@ -134,19 +134,19 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
     Row receiveOne(@Nullable Long position, ConsumerRecord<byte[], byte[]> record, Handlers handlers) {
         Object[] arguments = Stream.of(new Object[] {typed(Types.BIGINT, position)}, toArguments(record), new Object[] {handlers.types()})
                 .flatMap(Arrays::stream).toArray();
-        return addDue(call(EVENT, "receive_one(?, ?, " + RECORD + ", ?::jsonb)", (row, number) -> toRow(row, record), null, arguments));
+        return addDue(call(eventColumns(), "receive_one(?, ?, " + RECORD + ", ?::jsonb)", (row, number) -> toRow(row, record), null, arguments));
     }
 
     /** Releases the next parked event of an event's aggregate, or without an id of any aggregate that is due. */
     Row retryOne(@Nullable UUID event, Handlers handlers) {
-        return addDue(call(EVENT + ", payload, topic, header_names, header_values", "retry_one(?, ?::uuid, ?::jsonb)",
+        return addDue(call(eventColumns() + ", payload, topic, header_names, header_values", "retry_one(?, ?::uuid, ?::jsonb)",
                 (row, number) -> toRow(row, null), null, typed(Types.VARCHAR, Objects.toString(event, null)), handlers.types()));
     }
 
     /** Decides on consecutive records of a partition, and returns a row for each. */
     List<Row> receiveBatch(long position, List<ConsumerRecord<byte[], byte[]>> records, Handlers handlers) {
         Header[] headers = records.stream().flatMap(record -> Arrays.stream(record.headers().toArray())).toArray(Header[]::new);
-        return call(EVENT, "receive_batch(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?::jsonb)", (row, number) -> toRow(row, records.get(number)), null,
+        return call(eventColumns(), "receive_batch(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?::jsonb)", (row, number) -> toRow(row, records.get(number)), null,
                 position, records.get(0).topic(), records.get(0).partition(), records.stream().mapToLong(ConsumerRecord::offset).toArray(),
                 records.stream().map(ConsumerRecord::key).toArray(byte[][]::new), records.stream().map(ConsumerRecord::value).toArray(byte[][]::new),
                 records.stream().mapToInt(record -> record.headers().toArray().length).toArray(), toNames(headers), toValues(headers),
@@ -184,6 +184,11 @@ record ConsumerSql(JdbcTemplate jdbc, String key, String name, WalpostProperties
                 connection.setAutoCommit(before);
             }
         });
+    }
+
+    /** Returns the columns of an event, and one that forbids the commit if an event is to be applied. Its subquery runs at most once. */
+    private String eventColumns() {
+        return EVENT + ", case outcome when 'apply' then (select " + qualify("walpost_forbid_commit()") + ") end";
     }
 
     /** Calls a function with the consumer's name, the arguments, and the record if there is one. */

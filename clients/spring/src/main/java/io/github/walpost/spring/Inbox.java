@@ -67,6 +67,9 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
     /** Applies a record's event and those that it releases, without a bookmark and without parking, and returns the record's outcome. */
     String deliver(ConsumerRecord<byte[], byte[]> record) {
         transactions.inPlain(sql::requireTables);
+        if (transactions.isCallerInTransaction()) {
+            TransactionGuard.closeLeftCursor(transactions.database());
+        }
         Attempt first = requireSuccess(Attempt.run(this, known -> sql.receiveOne(null, record, handlers)));
         for (Row row = first.row(); row.due() != null; ) {
             if (transactions.isCallerInTransaction()) {

@@ -25,8 +25,9 @@ import org.springframework.util.Assert;
 /** Checks that each way in which a listener can spoil its transaction fails only its own event, with and without batches. */
 class FailureIT {
     private static final List<String> PARKED = List.of("throws", "slow", "times out", "catches", "catches in a savepoint", "rolls back",
-            "rolls back and goes on", "rollback-only", "deferred", "catches before commit", "catches before completion", "fails before commit");
-    private static final List<String> APPLIED = List.of("flaky", "outage", "commits and goes on", "fails after commit");
+            "rolls back and goes on", "commits and goes on", "rollback-only", "deferred", "catches before commit", "catches before completion",
+            "fails before commit");
+    private static final List<String> APPLIED = List.of("flaky", "outage", "fails after commit");
 
     static class Careless {
         final List<String> calls = new CopyOnWriteArrayList<>();
@@ -116,7 +117,6 @@ class FailureIT {
             List<String> calls = context.getBean(Careless.class).calls;
             int inBatch = batch > 1 ? 1 : 0;
             assertThat(Collections.frequency(calls, "slow")).isEqualTo(2 + inBatch);
-            assertThat(Collections.frequency(calls, "commits and goes on")).isEqualTo(1 + inBatch);
             assertThat(Collections.frequency(calls, "fails after commit")).isEqualTo(1 + inBatch);
         });
     }

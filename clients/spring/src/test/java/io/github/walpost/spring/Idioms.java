@@ -29,6 +29,7 @@ import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.dao.DuplicateKeyException;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.annotation.Isolation;
@@ -233,6 +234,20 @@ final class Idioms {
         @Transactional(isolation = Isolation.SERIALIZABLE)
         public void serializable(int number) {
             helpers.note(number + " " + jdbc.queryForObject("show transaction_isolation", String.class));
+        }
+
+        @Parked("must not commit")
+        public void commitInSql(int number) {
+            helpers.note(number);
+            jdbc.execute("commit");
+            helpers.note(number + " later");
+        }
+
+        @Parked("must not commit")
+        public void commitOnTheConnection(int number) throws SQLException {
+            helpers.note(number);
+            DataSourceUtils.getConnection(jdbc.getDataSource()).commit();
+            helpers.note(number + " later");
         }
 
         @Parked("ISOLATION LEVEL")

@@ -4,6 +4,7 @@ import static io.github.walpost.spring.TestService.placed;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
+import static org.assertj.core.api.Assertions.catchException;
 
 import io.github.walpost.spring.TestService.OrderPlaced;
 import jakarta.persistence.EntityManager;
@@ -37,10 +38,12 @@ import org.springframework.kafka.core.DefaultKafkaProducerFactory;
 import org.springframework.kafka.transaction.KafkaTransactionManager;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.scheduling.annotation.Async;
+import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -99,6 +102,39 @@ class ListenerIT {
             tester.resetConsumers();
             assertThat(tester.deliver(first)).isEqualTo("apply");
             assertThat(log.getAll()).containsOnlyOnce("READ COMMITTED");
+        });
+    }
+
+    @Test
+    void aTestCanDeliverAgainAfterAFailure() {
+        TestService.withJdbc().withPropertyValues(BILLING).withBean(Billing.class).run(context -> {
+            OutboxTester tester = context.getBean(OutboxTester.class);
+            context.getBean(TransactionTemplate.class).executeWithoutResult(status -> {
+                status.setRollbackOnly();
+                assertThatIllegalStateException().isThrownBy(() -> tester.deliver(placed("a").withSchemaVersion(3)));
+                catchException(() -> tester.deliver(placed("b"))); // Spring has marked the test's transaction rollback-only
+            });
+            assertThat(context.getBean(Billing.class).calls()).containsExactly("b null 100");
+        });
+    }
+
+    static class Serializing {
+        @Autowired
+        private PlatformTransactionManager manager;
+
+        @OutboxListener("OrderPlaced")
+        void handle() {
+            TransactionTemplate template = new TransactionTemplate(manager);
+            template.setIsolationLevel(TransactionTemplate.ISOLATION_SERIALIZABLE);
+            template.executeWithoutResult(status -> {});
+        }
+    }
+
+    @Test
+    void aValidatingManagerRefusesATemplatesIsolationLevel() {
+        TestService.withJdbc().withPropertyValues(BILLING).withBean(Serializing.class).run(context -> {
+            context.getBean(AbstractPlatformTransactionManager.class).setValidateExistingTransaction(true);
+            assertThatExceptionOfType(IllegalTransactionStateException.class).isThrownBy(() -> context.getBean(OutboxTester.class).deliver(placed("a")));
         });
     }
 

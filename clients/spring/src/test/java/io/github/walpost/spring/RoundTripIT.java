@@ -101,8 +101,8 @@ class RoundTripIT {
     }
 
     @ParameterizedTest
-    @CsvSource({"false, 1, 3", "true, 1, 3", "false, 20, 1", "true, 20, 1"})
-    void anEventCostsNoMoreThanInAHandWrittenConsumer(boolean jpa, int batch, int expected) throws Exception {
+    @CsvSource({"false, 1, 3", "true, 1, 4", "false, 20, 1", "true, 20, 1"})
+    void onlyJpasGuardCostsAFurtherRoundTrip(boolean jpa, int batch, int expected) throws Exception {
         TestTopic topic = TestTopic.create(1);
         topic.send(0, IntStream.range(0, EVENTS).mapToObj(n -> placed("order " + n)).toList());
         TestService.with(jpa).withPropertyValues(topic.consumer("batch=" + batch)).withBean(Listener.class)
