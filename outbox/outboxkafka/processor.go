@@ -41,11 +41,12 @@ func (p sqlProcessor) retry(ctx context.Context) (outbox.ResumeReport, error) {
 	return p.consumer.RetrySQL(ctx, p.handler)
 }
 
-// processRecords processes up to Batch of the records, and returns how many leading ones it finished.
+// processRecords processes up to Batch of the records, or a run of ignored ones, and returns how many leading ones it finished.
 func (a *assignment) processRecords(ctx context.Context, records []kafka.Message) (int, error) {
 	r := a.runner
 	var ms []outbox.Message
-	for i := range min(len(records), r.opt.Batch) {
+	ignored := true
+	for i := range min(len(records), max(r.opt.Batch, longestIgnoredRun)) {
 		m, err := parse(&records[i], outbox.ParseOptions{AnyID: r.opt.AnyID})
 		if err != nil && i == 0 {
 			return r.skipNonEvent(ctx, records[0], err)
@@ -53,9 +54,13 @@ func (a *assignment) processRecords(ctx context.Context, records []kafka.Message
 		if err != nil {
 			break // the events before it come first
 		}
+		if ignored = ignored && r.ignored.has(&m); i >= r.opt.Batch && !ignored {
+			break
+		}
 		ms = append(ms, m)
 	}
 	results, err := r.processor.process(ctx, ms)
+	r.ignored.add(results)
 	a.reportLostEffects(ctx, results)
 	return len(results), err
 }

@@ -20,6 +20,7 @@ type Runner struct {
 	log       *slog.Logger
 	consumer  *outbox.Consumer
 	processor processor
+	ignored   ignoredKinds
 
 	retryEvery    time.Duration // the interval between checks for due parked events
 	storeEvery    time.Duration // the interval between writes of the handlers' types

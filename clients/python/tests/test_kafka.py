@@ -65,6 +65,24 @@ def running(*consumers: BaseConsumer[...], listen: str | None = None) -> Iterato
             stop.set()
 
 
+def test_ignored_records_share_a_transaction_but_not_with_a_handler(db: psycopg.Connection) -> None:
+    topic = create_topic()
+
+    def produce(count: int, **headers: str) -> None:
+        producer = confluent_kafka.Producer(KAFKA | {"linger.ms": 1000})
+        for number in range(count):
+            producer.produce(topic, b"{}", str(number), headers={"id": str(walpost.uuid7()), **headers})
+        assert producer.flush(60) == 0
+
+    produce(20, event_type="Viewed")
+    with running(create_consumer(topic)):
+        wait_until(lambda: column(db, "select count(*) from processed_events") == [20])
+        assert column(db, "select count(distinct xmin::text) from processed_events")[0] < 5
+        produce(5, event_type="Placed", note="Viewed")  # these only seem to be ignored
+        wait_until(lambda: column(db, "select count(*) from effect") == [5])
+    assert column(db, "select count(distinct xmin::text) from effect") == [5]
+
+
 def test_old_tables_stop_the_consumer(framework: Framework, db: psycopg.Connection) -> None:
     db.execute(f"drop function walpost_version_{walpost._tables.CONSUMER_VERSION}")
     billing = framework.consumer(group="billing", topics=["missing"], kafka=KAFKA)

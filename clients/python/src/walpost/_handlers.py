@@ -2,7 +2,7 @@
 
 import inspect
 import json
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from walpost._database import Database, Handler
@@ -38,6 +38,7 @@ class Handlers:
         self._group = group
         self._routes: dict[tuple[str, str | None], dict[int, Route]] = {}
         self._ignored: set[str] = set()
+        self._foreign: set[bytes | None] = set()  # the ignored types that no aggregate type has a handler for
 
     def __bool__(self) -> bool:
         return bool(self._routes)
@@ -68,6 +69,10 @@ class Handlers:
         """Report whether a handler has the event's type, with any schema version."""
         return bool(self._get_versions(event))
 
+    def seems_ignored(self, headers: Sequence[tuple[str, bytes | None]]) -> bool:
+        """Report whether a header names a type that was ignored before. It is a guess, and the database decides."""
+        return bool(self._foreign) and not self._foreign.isdisjoint([value for _, value in headers])
+
     def call(self, database: Database, event: Event, place: Place | None = None) -> None:
         """Call the event's handler. An event without one fails, because only the database may ignore it."""
         versions = self._get_versions(event)
@@ -89,6 +94,8 @@ class Handlers:
         """Log the type of an ignored event, once."""
         if event.type not in self._ignored and len(self._ignored) < _MAX_IGNORED_TYPES:
             self._ignored.add(event.type)
+            if all(event.type != handled for handled, _ in self._routes):
+                self._foreign.add(event.type.encode())
             message = "Consumer %s ignores the event type %r of %r, which has no handler"
             logger.warning(message, self._group, event.type, event.aggregate_type)
 

@@ -86,7 +86,10 @@ class Inbox:
         self._report(result, time.monotonic() - began, is_logged=attempts > 0 and retried is None)
         return result.due
 
-    def receive_batch(self, position: int, records: Sequence[Record]) -> bool:
+    def seems_ignored(self, record: Record) -> bool:
+        return self._handlers.seems_ignored(record.headers)
+
+    def receive_batch(self, position: int, records: Sequence[Record], may_call_handlers: bool = True) -> bool:
         """Apply the records in one transaction, and report whether it has committed."""
         began = time.monotonic()
         handled = 0
@@ -98,6 +101,8 @@ class Inbox:
                     if self._stop.is_set() or time.monotonic() - began > _LONGEST_BATCH:
                         raise TimeoutError("the consumer is stopping, or the batch takes too long")
                     if delivery.outcome == "apply" and delivery.event is not None:
+                        if not may_call_handlers:
+                            raise LookupError("a record that seemed to be ignored has a handler")
                         sql.database.clear()
                         self._handlers.call(sql.database, delivery.event, (record.partition, record.offset))
                         handled += 1

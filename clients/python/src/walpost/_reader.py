@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Hashable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from itertools import islice, takewhile
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
@@ -37,6 +38,7 @@ _RELEASE_TURN = 5  # how long the events that a record releases may keep the nex
 _BATCH_DURATION = 1
 
 _FETCH_SIZE = 500
+_LONGEST_IGNORED_RUN = 100  # so many consecutive records without a handler share a transaction, also without batch
 
 
 @dataclass
@@ -227,7 +229,7 @@ class Reader:
         The client passes over those silently, as it does over compacted records and transaction markers.
         """
         partition = self.partitions[key]
-        size = 1 if partition.singles else self._batch_size
+        size = 1 if partition.singles else max(self._batch_size, self._count_ignored(waiting))
         unread = partition.get_unread()
         records: list[Record] = []
         while waiting and len(records) < size:
@@ -239,6 +241,9 @@ class Reader:
             records.append(waiting.popleft())
             unread = records[-1].offset + 1
         return records
+
+    def _count_ignored(self, waiting: deque[Record]) -> int:
+        return len(list(takewhile(self._inbox.seems_ignored, islice(waiting, _LONGEST_IGNORED_RUN))))
 
     def _process(self) -> None:
         """Process the next record or batch of one partition. The partitions take turns."""
@@ -258,7 +263,7 @@ class Reader:
                 due = self._inbox.receive(position, records[0])
                 partition.singles = max(partition.singles - 1, 0)
                 self._advance(key, records, began)
-            elif self._inbox.receive_batch(position, records):
+            elif self._inbox.receive_batch(position, records, may_call_handlers=len(records) <= self._batch_size):
                 self._advance(key, records, began)
             else:
                 waiting.extendleft(reversed(records))

@@ -2,6 +2,8 @@ package io.github.walpost.spring;
 
 import io.github.walpost.spring.ConsumerSql.Row;
 import java.lang.reflect.Method;
+import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
@@ -10,6 +12,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
 import java.util.stream.Collectors;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -56,6 +59,8 @@ final class Handlers {
 
     private final Map<Kind, Map<Integer, Handler>> byKind = new HashMap<>();
     private final Set<Kind> ignored = ConcurrentHashMap.newKeySet();
+    /** The ignored types that no aggregate type has a listener for, as the bytes of a header. */
+    private final Set<ByteBuffer> foreign = ConcurrentHashMap.newKeySet();
     private final String consumer;
     private final ConfigurableBeanFactory beans;
     private final PlatformTransactionManager manager;
@@ -149,6 +154,12 @@ final class Handlers {
         throw new IllegalStateException("The event has failed before, and no @OutboxListener has its type " + message.type());
     }
 
+    /** Reports whether a header names a type that was ignored before. It is a guess, and the database decides. */
+    boolean seemsIgnored(ConsumerRecord<byte[], byte[]> record) {
+        return !foreign.isEmpty()
+                && Arrays.stream(record.headers().toArray()).anyMatch(header -> header.value() != null && foreign.contains(ByteBuffer.wrap(header.value())));
+    }
+
     /** Logs an ignored event if its type has lately had a listener, and otherwise the type once. */
     void logIgnored(Row row) {
         Kind kind = new Kind(row.message().aggregateType(), row.message().type());
@@ -156,6 +167,9 @@ final class Handlers {
             LOG.warn("Consumer {} has ignored event {} of {} {}, because no instance has an @OutboxListener for its type {} any longer",
                     consumer, row.message().id(), kind.aggregateType(), row.message().aggregateId(), kind.type());
         } else if (ignored.size() < MAX_LOGGED_TYPES && ignored.add(kind)) {
+            if (byKind.keySet().stream().noneMatch(handled -> handled.type().equals(kind.type()))) {
+                foreign.add(StandardCharsets.UTF_8.encode(kind.type()));
+            }
             LOG.warn("Consumer {} ignores the events of type {} of {}, because no @OutboxListener has that type", consumer, kind.type(), kind.aggregateType());
         }
     }

@@ -11,6 +11,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.springframework.util.Assert;
 import org.springframework.util.ReflectionUtils;
 
 /** One consumer's handling of events: it attempts each one, and parks those that keep failing. */
@@ -62,6 +63,18 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
         Duration each = since(started).dividedBy(result.rows().size());
         result.rows().forEach(row -> count(row, each));
         metrics.countAttempts("applied", result.handled());
+    }
+
+    /** Records events that need no listener in one transaction. After an exception, they must be received one by one. */
+    void receiveIgnored(long position, List<ConsumerRecord<byte[], byte[]>> records) {
+        long started = System.nanoTime();
+        List<Row> rows = transactions.queryInPlain(() -> {
+            List<Row> received = sql.receiveBatch(position, records, handlers);
+            Assert.state(received.stream().noneMatch(Row::isToApply), "A record that seemed to be ignored has a listener");
+            return received;
+        });
+        Duration each = since(started).dividedBy(rows.size());
+        rows.forEach(row -> count(row, each));
     }
 
     /** Applies a record's event and those that it releases, without a bookmark and without parking, and returns the record's outcome. */

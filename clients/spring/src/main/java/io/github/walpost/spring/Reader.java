@@ -33,6 +33,8 @@ final class Reader implements BatchConsumerAwareMessageListener<byte[], byte[]>,
     private static final Duration TURN = Duration.ofSeconds(5);
     private static final Duration CHECK_INTERVAL = Duration.ofSeconds(5);
     private static final Duration BATCH_TIME = Duration.ofSeconds(1);
+    /** So many consecutive records without a listener share a transaction, also without the setting batch. */
+    private static final int LONGEST_IGNORED_RUN = 100;
 
     /** An assigned partition. */
     private static final class Partition {
@@ -116,7 +118,9 @@ final class Reader implements BatchConsumerAwareMessageListener<byte[], byte[]>,
         int next = 0;
         while (next < records.size() && hasTime(deadline)) {
             long started = System.nanoTime();
-            List<ConsumerRecord<byte[], byte[]>> group = records.subList(next, Math.min(records.size(), next + batchSize));
+            List<ConsumerRecord<byte[], byte[]>> rest = records.subList(next, records.size());
+            int ignored = (int) rest.stream().limit(LONGEST_IGNORED_RUN).takeWhile(inbox.handlers()::seemsIgnored).count();
+            List<ConsumerRecord<byte[], byte[]>> group = rest.subList(0, Math.min(rest.size(), Math.max(batchSize, ignored)));
             partition.blockage.begin();
             int done = group.size() > 1 && receiveTogether(partition, group) ? group.size() : receiveEach(partition, group, deadline);
             partition.blockage.end();
@@ -149,7 +153,11 @@ final class Reader implements BatchConsumerAwareMessageListener<byte[], byte[]>,
     /** Applies records in one transaction, and reports whether that has succeeded. */
     private boolean receiveTogether(Partition partition, List<ConsumerRecord<byte[], byte[]>> records) {
         try {
-            inbox.receive(new Batch(inbox, partition.position.offset(), records, runner::isStopping));
+            if (records.size() > batchSize) {
+                inbox.receiveIgnored(partition.position.offset(), records);
+            } else {
+                inbox.receive(new Batch(inbox, partition.position.offset(), records, runner::isStopping));
+            }
         } catch (RuntimeException | Error e) {
             LOG.atLevel(batchFailureLevel).log("Consumer {} applies a batch of {} one by one: {}", sql.name(), partition.id, Fault.describe(e));
             batchFailureLevel = Level.DEBUG;

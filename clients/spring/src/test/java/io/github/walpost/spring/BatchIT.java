@@ -73,6 +73,19 @@ class BatchIT {
         });
     }
 
+    @Test
+    void ignoredRecordsShareATransactionButNotWithAListener() throws Exception {
+        TestTopic topic = TestTopic.create(1);
+        topic.send(0, IntStream.range(0, 20).mapToObj(number -> OutboxEvent.of("order", number, "Viewed", 1)).toList());
+        TestService.withJpa().withPropertyValues("test.entity=" + Tally.class.getName(), "walpost.auto-startup=true")
+                .withPropertyValues(topic.consumer()).withBean(Tallies.class).run(context -> {
+            awaitRows(context, "select count(*) from processed_events group by xmin::text", "1", "19");
+            // These events only seem to be ignored, because their aggregate type has the name of an ignored type.
+            topic.send(0, IntStream.range(0, 5).mapToObj(number -> OutboxEvent.of("Viewed", number, "OrderPlaced", 1).withVersion(1)).toList());
+            awaitRows(context, "select count(distinct xmin::text) from tally", "5");
+        });
+    }
+
     @Entity(name = "Ledger")
     @Table(name = "ledger")
     static class Ledger {
