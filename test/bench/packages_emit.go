@@ -45,7 +45,7 @@ func (r *rig) timeEmit(ctx context.Context, f framework, sheet *Sheet) error {
 		}
 	}
 	writer := exec.CommandContext(ctx, f.writer.command[0], slices.Concat(f.writer.command[1:], args)...)
-	writer.Env = slices.Concat(os.Environ(), f.writer.env, r.exampleEnv(r.pg.DSN(database), "unused"))
+	writer.Env = slices.Concat(os.Environ(), f.writer.env, r.exampleEnv(r.pg.DSN(database), "unused", "unused"))
 	out, err := writer.CombinedOutput()
 	printed := turnSeconds.FindAllSubmatch(out, -1)
 	if err != nil || len(printed) != len(all) {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/walpost/walpost/internal/testkit"
@@ -25,6 +26,11 @@ type framework struct {
 	warmUp                int
 	example, peer, writer exampleProgram
 	baseline              *exampleProgram // the example of the baseline commit, if that has one
+}
+
+// batched returns the example with batches of 100.
+func (f framework) batched() exampleProgram {
+	return exampleProgram{f.example.command, append(slices.Clone(f.example.env), "BATCH=100")}
 }
 
 type exampleProgram struct {
@@ -59,11 +65,11 @@ func (r *rig) buildFrameworks(ctx context.Context) (frameworks []framework, err 
 	return frameworks, nil
 }
 
-// exampleEnv names the servers, the topic and the group as test/contract does, and the database also as Spring does.
-func (r *rig) exampleEnv(dsn, name string) []string {
+// exampleEnv names the servers, the group and the topics as test/contract does, and the database also as Spring does.
+func (r *rig) exampleEnv(dsn, group string, topics ...string) []string {
 	server, _ := url.Parse(dsn) // the test kit has written it
 	return []string{
-		"DATABASE_URL=" + dsn, "KAFKA_BROKERS=" + strings.Join(r.cluster.Addr(), ","), "TOPIC=" + name, "CONSUMER=" + name,
+		"DATABASE_URL=" + dsn, "KAFKA_BROKERS=" + strings.Join(r.cluster.Addr(), ","), "TOPIC=" + strings.Join(topics, ","), "CONSUMER=" + group,
 		"SPRING_DATASOURCE_URL=jdbc:postgresql://" + server.Host + server.RequestURI(), "SPRING_DATASOURCE_USERNAME=" + server.User.Username(),
 	}
 }

@@ -53,7 +53,7 @@ def write(count: int, start: int) -> None:
 view = Consumer(
     engine,
     group=os.environ["CONSUMER"],
-    topics=[os.environ["TOPIC"]],
+    topics=os.environ["TOPIC"].split(","),
     kafka={"bootstrap.servers": os.environ["KAFKA_BROKERS"]},
     batch=int(os.environ.get("BATCH", 1)),
     sweep_keep=timedelta(days=30),

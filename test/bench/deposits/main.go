@@ -48,57 +48,46 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	defer pool.Close()
-	brokers := strings.Split(os.Getenv("KAFKA_BROKERS"), ",")
+	brokers, topics := strings.Split(os.Getenv("KAFKA_BROKERS"), ","), strings.Split(os.Getenv("TOPIC"), ",")
 	switch {
 	case slices.Equal(args, []string{"consume"}):
-		return consume(ctx, pool, brokers)
+		return consume(ctx, pool, brokers, topics)
 	case slices.Equal(args, []string{"peer"}):
-		return consumeByHand(ctx, pool, brokers)
+		return consumeByHand(ctx, pool, brokers, topics)
 	case len(args) > 0 && args[0] == "write":
 		return timeWrites(ctx, pool, args[1:])
 	}
 	return errors.New("usage: deposits consume | peer | write TURN")
 }
 
-func updateView(ctx context.Context, tx pgx.Tx, account string, payload []byte) error {
-	var deposit deposited
-	if err := json.Unmarshal(payload, &deposit); err != nil {
-		return err
-	}
+func updateView(ctx context.Context, tx pgx.Tx, account string, deposit deposited) error {
 	_, err := tx.Exec(ctx, updateViewSQL, account, deposit.Amount)
 	return err
 }
 
-func consume(ctx context.Context, pool *pgxpool.Pool, brokers []string) error {
+func consume(ctx context.Context, pool *pgxpool.Pool, brokers, topics []string) error {
 	batch, err := strconv.Atoi(cmp.Or(os.Getenv("BATCH"), "1"))
 	if err != nil {
 		return err
 	}
+	var handlers outbox.Handlers[pgx.Tx]
+	outbox.On(&handlers, "Deposited", func(ctx context.Context, tx pgx.Tx, m outbox.Message, deposit deposited) error {
+		return updateView(ctx, tx, m.AggregateID, deposit)
+	})
 	return outboxkafka.Run(ctx, pool, outboxkafka.Options{
-		Brokers: brokers, Group: os.Getenv("CONSUMER"), Topics: []string{os.Getenv("TOPIC")}, Batch: batch,
-		Handler: func(ctx context.Context, tx pgx.Tx, m outbox.Message) error {
-			return updateView(ctx, tx, m.AggregateID, m.Value)
-		},
+		Brokers: brokers, Group: os.Getenv("CONSUMER"), Topics: topics, Batch: batch, Handlers: &handlers,
 	})
 }
 
-func consumeByHand(ctx context.Context, pool *pgxpool.Pool, brokers []string) error {
+func consumeByHand(ctx context.Context, pool *pgxpool.Pool, brokers, topics []string) error {
 	reader := kafka.NewReader(kafka.ReaderConfig{
-		Brokers: brokers, GroupID: os.Getenv("CONSUMER"), Topic: os.Getenv("TOPIC"), CommitInterval: time.Second,
+		Brokers: brokers, GroupID: os.Getenv("CONSUMER"), GroupTopics: topics, CommitInterval: time.Second,
 	})
 	for {
 		m, err := reader.FetchMessage(ctx)
-		if err != nil {
-			return err
+		if err == nil && readHeader(m, "event_type") == "Deposited" {
+			err = pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return applyByHand(ctx, tx, m) })
 		}
-		err = pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-			id := m.Headers[slices.IndexFunc(m.Headers, func(h kafka.Header) bool { return h.Key == "id" })].Value
-			inserted, err := tx.Exec(ctx, insertIDSQL, string(id))
-			if err != nil || inserted.RowsAffected() == 0 {
-				return err
-			}
-			return updateView(ctx, tx, string(m.Key), m.Value)
-		})
 		if err != nil {
 			return err
 		}
@@ -106,6 +95,22 @@ func consumeByHand(ctx context.Context, pool *pgxpool.Pool, brokers []string) er
 			return err
 		}
 	}
+}
+
+func applyByHand(ctx context.Context, tx pgx.Tx, m kafka.Message) error {
+	inserted, err := tx.Exec(ctx, insertIDSQL, readHeader(m, "id"))
+	if err != nil || inserted.RowsAffected() == 0 {
+		return err
+	}
+	var deposit deposited
+	if err := json.Unmarshal(m.Value, &deposit); err != nil {
+		return err
+	}
+	return updateView(ctx, tx, string(m.Key), deposit)
+}
+
+func readHeader(m kafka.Message, name string) string {
+	return string(m.Headers[slices.IndexFunc(m.Headers, func(h kafka.Header) bool { return h.Key == name })].Value)
 }
 
 // timeWrites prints the seconds of each turn, as described in packages_emit.go.

@@ -30,18 +30,21 @@ kafka = Consumer(
         "enable.auto.offset.store": False,
     }
 )
-kafka.subscribe([os.environ["TOPIC"]])
+kafka.subscribe(os.environ["TOPIC"].split(","))
 
 
-def read_id(message: Message) -> str:
-    return dict(message.headers())["id"].decode()
+def read_deposit_id(message: Message) -> str | None:
+    """Return the event's id, or None if it is of another type."""
+    headers = dict(message.headers())
+    return headers["id"].decode() if headers["event_type"] == b"Deposited" else None
 
 
 def deposits() -> Iterator[tuple[str, Deposit]]:
     """Yield each event, and store its offset once the caller has applied it."""
     while True:
         if message := kafka.poll(1):
-            yield read_id(message), Deposit(message.key().decode(), json.loads(message.value()))
+            if event_id := read_deposit_id(message):
+                yield event_id, Deposit(message.key().decode(), json.loads(message.value()))
             kafka.store_offsets(message)
 
 
@@ -74,11 +77,13 @@ async def with_fastapi() -> None:
 
     insert = text(INSERT_ID % ":id")
     while True:
-        for message in await asyncio.to_thread(kafka.consume, 100, 0.1):
-            deposit = Deposit(message.key().decode(), Deposited.model_validate_json(message.value()))
-            async with sessions.begin() as session:
-                if (await session.execute(insert, {"id": read_id(message)})).rowcount:
-                    await update_view(deposit, session)
+        first = await asyncio.to_thread(kafka.poll, 1)
+        for message in [first, *kafka.consume(100, 0)] if first else []:
+            if event_id := read_deposit_id(message):
+                deposit = Deposit(message.key().decode(), Deposited.model_validate_json(message.value()))
+                async with sessions.begin() as session:
+                    if (await session.execute(insert, {"id": event_id})).rowcount:
+                        await update_view(deposit, session)
             kafka.store_offsets(message)
 
 

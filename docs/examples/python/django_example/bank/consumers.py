@@ -7,7 +7,7 @@ from walpost.django import Consumer
 
 view = Consumer(
     group=os.environ["CONSUMER"],
-    topics=[os.environ["TOPIC"]],
+    topics=os.environ["TOPIC"].split(","),
     batch=int(os.environ.get("BATCH", 1)),
     sweep_keep=timedelta(days=30),
     sweep_interval=timedelta(seconds=int(os.environ.get("SWEEP_SECONDS", 3600))),

@@ -29,15 +29,22 @@ public class Peer {
         this.handler = jpa != null ? jpa::updateView : context.getBean(JdbcTemplateExample.Accounts.class)::updateView;
     }
 
-    @KafkaListener(topics = "${TOPIC}", groupId = "${CONSUMER}", properties = "auto.offset.reset=earliest")
+    @KafkaListener(topics = "#{'${TOPIC}'.split(',')}", groupId = "${CONSUMER}", properties = "auto.offset.reset=earliest")
     void receive(ConsumerRecord<String, String> record) {
-        UUID id = UUID.fromString(new String(record.headers().lastHeader("id").value(), StandardCharsets.UTF_8));
+        if (!readHeader(record, "event_type").equals("Deposited")) {
+            return;
+        }
+        UUID id = UUID.fromString(readHeader(record, "id"));
         OutboxMessage event = new OutboxMessage(id, "account", record.key(), "Deposited", null, null, 1, null, null, record.topic(), record.headers());
         transaction.executeWithoutResult(status -> {
             if (jdbc.update("insert into seen_events (id) values (?) on conflict do nothing", id) == 1) {
                 handler.accept(json.readValue(record.value(), Deposited.class), event);
             }
         });
+    }
+
+    private static String readHeader(ConsumerRecord<String, String> record, String name) {
+        return new String(record.headers().lastHeader(name).value(), StandardCharsets.UTF_8);
     }
 
     /** Returns the application of a framework. */
