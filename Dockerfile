@@ -1,6 +1,6 @@
 # The image with the compiler, by its digest: the same bytes for everybody. Without access to
 # Docker Hub: --build-arg GO_IMAGE=your.mirror/golang:1.26
-ARG GO_IMAGE=golang:1.26.10@sha256:cfa27959837144bf4649802ba38e59daffd0dd2a7994aa83daaf113285b0f551
+ARG GO_IMAGE=golang:1.26.11@sha256:957952ae74dc010608717144399a59a2c6e82ea03d63be1c7ff6577c5a135f93
 
 # The compiler runs on the builder's own platform and cross-compiles: emulation
 # would only be slower.

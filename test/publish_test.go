@@ -144,11 +144,12 @@ func TestReleasePublishes(t *testing.T) {
 		const publish, digests = "$repo/.ci/publish v0.0.2 $registry" + signing, "crane digest" + image + "; crane digest" + chart
 		before := sh.must(t, digests)
 		sh.fails(t, "$repo/.ci/release v0.0.2", "already tagged")
-		// The release workflow rebuilds the same files from the tag. A function stands in for GitHub's client.
-		const workflow = `gh() { echo "$@" > ~/uploaded; }; export -f gh; $repo/.ci/publish-tag v0.0.2 $registry` + signing
+		// The release workflow rebuilds the same files from the tag. Functions stand in for GitHub's client and the online scanner.
+		const workflow = `gh() { echo "$@" > ~/uploaded; }; govulncheck() { go version "$2" >> ~/scanned; }; export -f gh govulncheck
+			$repo/.ci/publish-tag v0.0.2 $registry` + signing
 		sh.fails(t, workflow, "lacks the tag")
 		sh.must(t, "cp $repo/dist/SHA256SUMS first; git -C $repo checkout -q v0.0.2; "+workflow+"; git -C $repo checkout -q main")
-		sh.must(t, "diff first $repo/dist/SHA256SUMS; grep dist/SHA256SUMS.sigstore.json uploaded")
+		sh.must(t, "diff first $repo/dist/SHA256SUMS; grep dist/SHA256SUMS.sigstore.json uploaded; [[ $(wc -l < scanned) == 2 ]]")
 		// The branch is at another commit than the tag, so this image differs.
 		sh.fails(t, "$repo/.ci/image v0.0.2; "+publish, "already holds another image")
 		if after := sh.must(t, digests); after != before {

@@ -27,6 +27,7 @@ jobs:
         with: {go-version: "1.26", check-latest: true, cache: false}
       - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
+      - run: go install golang.org/x/vuln/cmd/govulncheck@v1.11.0
       - run: .ci/publish-tag "$GITHUB_REF_NAME" "$REGISTRY"
         env:
           GH_TOKEN: ${{ github.token }}
