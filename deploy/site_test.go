@@ -20,7 +20,7 @@ import (
 )
 
 // site is a namespace in a real cluster, servers that its pods can reach, and an operator's directory.
-// CONTRIBUTING.md describes the variables that name the cluster.
+// test/README.md describes the variables that name the cluster.
 type site struct {
 	t          *testing.T
 	dir        string
