@@ -107,6 +107,7 @@ func TestKafkaSecurity(t *testing.T) {
 		})
 	}
 	t.Run("compare", func(t *testing.T) { testCompare(t, cluster, login("SCRAM-SHA-256", right)) })
+	t.Run("quarantine", func(t *testing.T) { testDeniedTopicIsQuarantined(t, cluster, login("SCRAM-SHA-256", right)) })
 	t.Run("acl", func(t *testing.T) { testACL(t, cluster, login("SCRAM-SHA-256", right)) })
 }
 

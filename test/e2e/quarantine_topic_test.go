@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/walpost/walpost/internal/testkit"
+	"github.com/walpost/walpost/internal/testkit/kafkaserver"
 	"github.com/walpost/walpost/internal/testkit/must"
 	"github.com/walpost/walpost/internal/testkit/tier"
 	"github.com/walpost/walpost/internal/testkit/topic"
@@ -152,5 +153,28 @@ func TestQuarantineTimeOfSending(t *testing.T) {
 	o.awaitQuarantined("topic", 10)
 	testkit.CreateTopicSpec(t, o.brokers, topic.Spec{Name: o.topic("late"), Partitions: 3, Config: map[string]string{"retention.ms": "1"}})
 	o.awaitQuarantined("topic", 0)
+	r.stop()
+}
+
+// testDeniedTopicIsQuarantined checks that a topic without WRITE holds back neither the slot nor other topics,
+// and that its events are published in order once the right is granted.
+func testDeniedTopicIsQuarantined(t *testing.T, cluster *kafkaserver.Cluster, login []string) {
+	o := newOutboxAt(t, testkit.Postgres(t, kafkaMajor).NewDB(t), cluster.Addr())
+	user := "User:" + kafkaserver.User
+	open, closed := o.createTopic("open"), o.createTopic("closed")
+	allow(t, cluster, user, open, kafka.ACLOperationTypeWrite)
+	r := o.startAt(cluster.SASLAddr(), append(login, "--quarantine-topic-missing-after", "1s")...)
+	o.insertMany("closed", 1, 30, 3)
+	load := o.startLoad("open", 1, 10, 7) // a topic is only at fault while others take events
+	o.awaitQuarantined("topic", 30)
+	written := load.stop()
+	o.awaitConfirmed()
+	if _, stderr, code := o.run("status"); code != 3 || !strings.Contains(stderr, "TOPIC_AUTHORIZATION_FAILED") {
+		t.Errorf("status: exit %d\n%s", code, stderr)
+	}
+	allow(t, cluster, user, closed, kafka.ACLOperationTypeWrite)
+	o.awaitCount("closed", 30)
+	o.inOrder("closed", 30)
+	o.inOrder("open", written)
 	r.stop()
 }
