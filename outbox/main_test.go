@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 
-// inTier2 skips a test unless tier 2 of the repository's tests is enabled. The shard core runs this whole package.
+// inTier2 skips a test unless tier 2 of the repository's tests is enabled. The shard core runs the tests that call it.
 func inTier2(t *testing.T) {
 	t.Helper()
 	if os.Getenv("WALPOST_TEST_LONG") == "" {

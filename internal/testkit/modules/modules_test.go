@@ -25,9 +25,11 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 // TestModules runs the modules' tests that need no server.
 func TestModules(t *testing.T) { testModules(t, true) }
 
-// TestModulesWithServers runs all of the modules' tests, except those of their own tier 2.
+// TestModulesWithServers runs all of the modules' tests, except those of their own tier 2. It belongs to .ci/run, and to no shard.
 func TestModulesWithServers(t *testing.T) {
-	tier.Long(t, tier.Builds)
+	if os.Getenv(tier.Env) != "1" || testing.Short() {
+		t.Skipf("run .ci/run, or set %s=1", tier.Env)
+	}
 	testModules(t, false)
 }
 

@@ -35,7 +35,7 @@ const (
 	Compatible Shard = "compatible" // a real Debezium, and the examples in other languages
 	Clients    Shard = "clients"    // the Python package and the Spring starter: their own tests, pages and bookmarks
 	Packages   Shard = "packages"   // the failures, batches and alerts of each framework
-	Builds     Shard = "builds"     // the image, a release, mutants, the nested modules and the test kit's own servers
+	Builds     Shard = "builds"     // the image, a release, mutants and the test kit's own servers
 	Upgrade    Shard = "upgrade"    // upgrades from earlier versions of walpost
 	Recipes    Shard = "recipes"    // the procedures of the manual, taken from their pages
 	Routine    Shard = "routine"    // a DBA's routine work, which must stop nothing and ask nothing
