@@ -334,9 +334,7 @@ func TestReleasedAndReceived(t *testing.T) {
 		_, err := tx.Exec(b.ctx, `select from consumer_positions for update`)
 		for i, m := range []Message{two, three} {
 			go func() { errs <- byRecord.process(b, c, m, effect("billing")) }()
-			testkit.Await(t, "the instance to wait", func() bool {
-				return b.text(`select count(*)::text from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`) == []string{"1", "2"}[i]
-			})
+			testkit.Await(t, "the instance to wait", func() bool { return b.countLockWaits() == []string{"1", "2"}[i] })
 		}
 		return err
 	}); err != nil {

@@ -175,10 +175,7 @@ func TestDeliveryBesidePostponing(t *testing.T) {
 		must(timer.Exec(b.ctx, `select retry_parked('billing')`))
 		applied := make(chan string, 1)
 		go func() { applied <- b.give(v, b.consumer(ConsumerOptions{}), message("1", 1)) }()
-		testkit.Await(b, "the delivery to wait or finish", func() bool {
-			const waiting = `select count(*)::text from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
-			return len(applied) > 0 || b.text(waiting) == "1"
-		})
+		testkit.Await(b, "the delivery to wait or finish", func() bool { return len(applied) > 0 || b.countLockWaits() == "1" })
 		must(0, timer.Commit(b.ctx))
 		if got := <-applied; got != "1 2" {
 			b.Errorf("applied %q", got)

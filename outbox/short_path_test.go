@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/walpost/walpost/outbox/internal/testkit"
 )
 
 // generalCallsSQL counts the session's decisions on the general path.
@@ -204,7 +206,8 @@ func TestShortPathSeesWhatWasParkedMeanwhile(t *testing.T) {
 						b.expect(fmt.Sprintf("gap %d failed", version), receiveVersionSQL, fmt.Sprint(version))
 					}
 				})
-				return errors.Join(err, b.awaitLockWait())
+				b.awaitLockWait()
+				return err
 			}))
 			second.Wait()
 			b.expect(fmt.Sprint(version-1), `select count(*)::text from processed_events`)
@@ -212,15 +215,13 @@ func TestShortPathSeesWhatWasParkedMeanwhile(t *testing.T) {
 	}
 }
 
-// awaitLockWait returns when a session waits for a lock.
-func (b *bench) awaitLockWait() error {
-	const waitingSQL = `select count(*)::text from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
-	for deadline := time.Now().Add(time.Minute); b.text(waitingSQL) == "0"; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			return errors.New("the second instance does not wait")
-		}
-	}
-	return nil
+// countLockWaits returns the number of sessions that wait for a lock.
+func (b *bench) countLockWaits() string {
+	return b.text(`select count(*)::text from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`)
+}
+
+func (b *bench) awaitLockWait() {
+	testkit.Await(b, "an instance to wait for a lock", func() bool { return b.countLockWaits() != "0" })
 }
 
 // TestShortPathKeepsTheOrderOfLocks parks and locks an event just after its id is recorded. The lock's owner would go on
@@ -237,7 +238,7 @@ create trigger pause after insert on processed_events for each row execute funct
 	must(0, b.in(func(gate pgx.Tx) error {
 		must(gate.Exec(b.ctx, `select pg_advisory_xact_lock(1)`))
 		delivery.Go(func() { b.expect("gap 1 failed", receiveVersionSQL, "1") })
-		must(0, b.awaitLockWait())
+		b.awaitLockWait()
 		b.exec(`insert into parked_events (consumer, event_id, aggregate_type, aggregate_id, aggregate_version, event_type, schema_version,
   topic, kafka_partition, kafka_offset, reason) values ('billing', walpost_hashed_id('orders', 'a', '1'), 'orders', 'a', 1, '', 1, 'orders', 0, 0, 'failed')`)
 		_, err := owner.Exec(b.ctx, `select from parked_events for update`)

@@ -96,10 +96,7 @@ func TestFirstVersionBesideARetry(t *testing.T) {
 		must(retry.Exec(b.ctx, `insert into effects (aggregate_id, version) select aggregate_id, 0 from retry_parked('billing')`))
 		applied := make(chan string, 1)
 		go func() { applied <- b.give(v, c, message("a", 1)) }()
-		testkit.Await(b, "the delivery to wait or finish", func() bool {
-			const waiting = `select count(*)::text from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
-			return len(applied) > 0 || b.text(waiting) == "1"
-		})
+		testkit.Await(b, "the delivery to wait or finish", func() bool { return len(applied) > 0 || b.countLockWaits() == "1" })
 		must(0, retry.Commit(b.ctx))
 		if got := <-applied; got != "0 1" {
 			b.Errorf("applied %q", got)

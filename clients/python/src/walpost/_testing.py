@@ -78,12 +78,12 @@ class BaseTester(ABC):
                     # A test has no other instance, so the types that Django's migrate has stored do not count.
                     if delivery.event.type and delivery.reason != "failed" and not handlers.has(delivery.event):
                         handlers.log_ignored(delivery.event)
-                        delivery = delivery._replace(outcome="ignored")
-                    else:
-                        [usual] = sql.database.query(_GET_SETTINGS)
-                        handlers.call(sql.database, delivery.event)
-                        sql.database.query(_CHECK_CONSTRAINTS)
-                        sql.database.query(_SET_SETTINGS, usual)
+                        sql.database.finish()
+                        return delivery._replace(outcome="ignored")
+                    [usual] = sql.database.query(_GET_SETTINGS)
+                    handlers.call(sql.database, delivery.event)
+                    sql.database.query(_CHECK_CONSTRAINTS)
+                    sql.database.query(_SET_SETTINGS, usual)
                     sql.database.finish()
                 return delivery
 
