@@ -18,8 +18,9 @@ func placeWithGORM(ctx context.Context, db *gorm.DB, w *outbox.Writer, id string
 	})
 }
 
-func handleWithGORM(handlers *outbox.Handlers[*sql.Tx], db *gorm.DB) {
+func handleWithGORM(handlers *outbox.Handlers[*sql.Tx], db *gorm.DB) error {
 	outbox.On(handlers, "Placed", func(ctx context.Context, tx *sql.Tx, _ outbox.Message, order Order) error {
 		return joinGORM(ctx, db, tx).Create(&order).Error
 	})
+	return useSavepoints(db)
 }

@@ -17,8 +17,8 @@ func TestHandlers(t *testing.T) {
 		db       *sql.DB
 		register func(*handlers)
 	}{
-		"gorm":     {must(r.gorm.DB()), func(h *handlers) { handleWithGORM(h, r.gorm) }},
-		"prepared": {must(r.prepared.DB()), func(h *handlers) { handleWithGORM(h, r.prepared) }},
+		"gorm":     {must(r.gorm.DB()), func(h *handlers) { requireError(t, handleWithGORM(h, r.gorm), nil) }},
+		"prepared": {must(r.prepared.DB()), func(h *handlers) { requireError(t, handleWithGORM(h, r.prepared), nil) }},
 		"bun":      {r.bun.DB, func(h *handlers) { handleWithBun(h, r.bun) }},
 		"ent":      {r.db, handleWithEnt},
 		"sqlx":     {r.sqlx.DB, func(h *handlers) { handleWithSqlx(h, r.sqlx) }},

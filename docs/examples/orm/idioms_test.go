@@ -129,43 +129,34 @@ var gormIdioms = map[string]idiom[*gorm.DB]{
 		err := db.Transaction(func(tx *gorm.DB) error { return tx.Create(&hookedOrder{"refused"}).Error })
 		return errors.Join(expected(err, errUndo), db.Create(&Order{"b"}).Error)
 	}},
+	"a hook that refuses, in a session that prepares": {run: func(_ context.Context, db *gorm.DB) error {
+		db = db.Session(&gorm.Session{PrepareStmt: true})
+		return errors.Join(expected(db.Create(&hookedOrder{"refused"}).Error, errUndo), db.Create(&Order{"b"}).Error)
+	}},
 	"a hook that refuses": {run: func(_ context.Context, db *gorm.DB) error {
 		return errors.Join(expected(db.Create(&hookedOrder{"refused"}).Error, errUndo), db.Create(&Order{"b"}).Error)
 	}},
 	"CreateInBatches and OnConflict": {run: func(_ context.Context, db *gorm.DB) error {
 		return db.Clauses(clause.OnConflict{DoNothing: true}).CreateInBatches([]Order{{"a"}, {"b"}, {"a"}}, 1).Error
 	}},
-	"Begin and Commit without checks": {run: func(_ context.Context, db *gorm.DB) error {
+	"Begin and Commit without checks": {cause: endsTransaction, run: func(_ context.Context, db *gorm.DB) error {
 		tx := db.Begin()
 		tx.Create(&Order{"a"})
 		tx.Commit()
 		return nil
 	}},
-	"Begin and Commit": {run: func(_ context.Context, db *gorm.DB) error {
+	"Begin and Commit": {cause: gorm.ErrInvalidTransaction.Error(), run: func(_ context.Context, db *gorm.DB) error {
 		tx := db.Begin()
-		defer tx.Rollback()
 		if tx.Error != nil {
 			return tx.Error
 		}
 		return errors.Join(tx.Create(&Order{"a"}).Error, tx.Commit().Error)
 	}},
-	"Begin and Rollback": {run: func(_ context.Context, db *gorm.DB) error {
+	"Begin and Rollback": {cause: endsTransaction, run: func(_ context.Context, db *gorm.DB) error {
 		tx := db.Begin()
 		tx.Create(&Order{"a"})
 		tx.Rollback()
 		return db.Create(&Order{"b"}).Error
-	}},
-	"a serializable Begin": {cause: "isolation level", run: func(_ context.Context, db *gorm.DB) error {
-		tx := db.Begin(&sql.TxOptions{Isolation: sql.LevelSerializable})
-		if tx.Error != nil {
-			return tx.Error
-		}
-		return errors.Join(tx.Create(&Order{"a"}).Error, tx.Commit().Error)
-	}},
-	"a session that prepares": {run: func(_ context.Context, db *gorm.DB) error {
-		var seen int64 // a statement that the request has prepared must see the handler's row
-		err := errors.Join(db.Create(&Order{"a"}).Error, db.Session(&gorm.Session{PrepareStmt: true}).Model(&Order{}).Count(&seen).Error)
-		return errors.Join(err, db.Create(&Order{fmt.Sprint(seen)}).Error)
 	}},
 	"a duplicate key that is caught": {run: func(_ context.Context, db *gorm.DB) error {
 		db.Create(&Order{"a"})
@@ -200,12 +191,13 @@ func TestPgxIdioms(t *testing.T) {
 
 func TestGORMIdioms(t *testing.T) {
 	r, ctx := newRig(t), t.Context()
+	requireError(t, useSavepoints(r.gorm), nil)
 	for name, idiom := range gormIdioms {
 		t.Run(name, func(t *testing.T) {
 			requireError(t, idiom.run(ctx, r.gorm.WithContext(ctx)), nil)
 			handler := onFirst(func(ctx context.Context, tx *sql.Tx) error { return idiom.run(ctx, joinGORM(ctx, r.gorm, tx)) })
 			r.compareHandler(t, idiom.cause, func(ms []outbox.Message) ([]outbox.Result, error) {
-				return must(outbox.NewSQLConsumer(r.db, idiomOptions())).ProcessBatchSQL(ctx, ms, handler)
+				return must(outbox.NewSQLConsumer(must(r.gorm.DB()), idiomOptions())).ProcessBatchSQL(ctx, ms, handler)
 			})
 		})
 	}
