@@ -235,6 +235,16 @@ def test_a_handler_cannot_end_its_transaction(framework: Framework, db: psycopg.
     assert column(db, "select aggregate_version from parked_events where reason = 'failed'") == [2]
 
 
+def test_a_connection_may_prepare_every_statement(db: psycopg.Connection) -> None:
+    engine = sqlalchemy.create_engine(url_for("psycopg"), connect_args={"prepare_threshold": 0})
+    billing = walpost.sqlalchemy.Consumer(engine, **BILLING)
+    billing.on("Placed")(lambda _, session: session.execute(sqlalchemy.text("insert into effect values ('1')")))
+    with open_inbox(billing) as inbox:
+        receive(inbox, "1")
+    engine.dispose()
+    assert column(db, "select id from effect") == ["1"]
+
+
 def test_each_released_event_has_its_own_transaction(framework: Framework, db: psycopg.Connection) -> None:
     billing = framework.consumer(**BILLING)
 

@@ -97,7 +97,9 @@ class Database(ABC):
 
     def finish(self) -> None:
         """Let the transaction commit, or fail if a handler has spoilt it. No statement may follow in its block."""
-        self.query(f"{_ALLOW_COMMIT}; commit" if self._can_commit_in_sql() else _ALLOW_COMMIT)
+        # Only psycopg 3 has this attribute, and sends no second COMMIT. With 0, it would prepare the two statements.
+        can_commit = getattr(self._get_own_driver(), "prepare_threshold", 0) != 0
+        self.query(f"{_ALLOW_COMMIT}; commit" if can_commit else _ALLOW_COMMIT)
 
     def clear(self) -> None:  # noqa: B027
         """Fail a batch before its next handler, if handlers must not share a transaction."""
@@ -106,9 +108,9 @@ class Database(ABC):
         """Report whether another transaction can follow on this connection."""
         return not self._has_leftovers
 
-    def _can_commit_in_sql(self) -> bool:
-        """Report whether the transaction is the consumer's, and its driver sends no second COMMIT, as psycopg 3."""
-        return False
+    def _get_own_driver(self) -> object:
+        """Return the driver's connection if the transaction is the consumer's, and no hook runs before its commit."""
+        return None
 
     @contextmanager
     def _refusing(self, connection: object, *methods: str) -> Iterator[None]:

@@ -144,8 +144,8 @@ class _ConsumerDatabase(_Database):
     def is_reusable(self) -> bool:
         return super().is_reusable() and self._get_status() == IDLE
 
-    def _can_commit_in_sql(self) -> bool:
-        return True
+    def _get_own_driver(self) -> object:
+        return self._connection
 
 
 class Consumer(BaseConsumer[[Event, Connection[Any]]]):

@@ -124,8 +124,8 @@ class ConsumerDatabase(AliasDatabase):
         self._enable_autocommit()
         self.query(sql, parameters)
 
-    def _can_commit_in_sql(self) -> bool:
-        return self._callbacks is not None and self._connection.Database.__name__ == "psycopg"
+    def _get_own_driver(self) -> object:
+        return None if self._callbacks is None else self._connection.connection
 
     def _enable_autocommit(self) -> None:
         if not self._connection.get_autocommit():  # with "AUTOCOMMIT": False, atomic() would not commit

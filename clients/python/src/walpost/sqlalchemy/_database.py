@@ -107,10 +107,9 @@ class SessionDatabase(Database):
     def is_reusable(self) -> bool:
         return True  # each transaction takes its connection from the pool, as a request does
 
-    def _can_commit_in_sql(self) -> bool:
+    def _get_own_driver(self) -> object:
         connection = self._connection
-        is_own = not connection.in_nested_transaction()
-        return is_own and connection.dialect.driver == "psycopg" and not connection.dispatch.commit
+        return None if connection.in_nested_transaction() or connection.dispatch.commit else self._get_driver()
 
     def _find_engine(self) -> tuple[Session, Engine]:
         return (copy_context() if self._context is None else self._context.copy()).run(find_engine, self._factory)

@@ -54,7 +54,8 @@ final class TransactionGuard {
     void check() {
         Assert.state(driver.getTransactionState() != TransactionState.FAILED,
                 "The listener caught a statement's error, which had aborted the transaction. To tolerate a duplicate key, use ON CONFLICT");
-        Assert.state(driver.getTransactionState() == TransactionState.OPEN || committed, "The listener has ended the consumer's transaction");
+        Assert.state(driver.getTransactionState() == TransactionState.OPEN || committed,
+                "The listener has ended the consumer's transaction. It must not commit or roll back its connection");
         Assert.state(!status.isRollbackOnly(), "The listener caught an exception that had marked the transaction rollback-only");
     }
 
@@ -65,7 +66,8 @@ final class TransactionGuard {
 
     /** Closes the cursor. It commits in the same round trip, unless the manager or a callback besides the caller's can still write. */
     void finish() {
-        committed = PLAIN_MANAGERS.contains(database.manager().getClass()) && TransactionSynchronizationManager.getSynchronizations().size() == 1;
+        committed = database.manager() instanceof DataSourceTransactionManager manager && PLAIN_MANAGERS.contains(manager.getClass())
+                && manager.getTransactionExecutionListeners().isEmpty() && TransactionSynchronizationManager.getSynchronizations().size() == 1;
         database.jdbc().execute(committed ? CLOSE_CURSOR + "; commit" : CLOSE_CURSOR);
     }
 
