@@ -57,7 +57,7 @@ func TestLinks(t *testing.T) {
 	t.Parallel()
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	links := 0
-	for _, pattern := range []string{"../*.md", "../docs/*.md", "../docs/reference/*.md", "../docs/examples/*.md", "../docs/examples/*/*.md"} {
+	for _, pattern := range []string{"../*.md", "README.md", "../docs/*.md", "../docs/reference/*.md", "../docs/examples/*.md", "../docs/examples/*/*.md"} {
 		pages, err := filepath.Glob(pattern)
 		must.OK(t, err)
 		for _, page := range pages {

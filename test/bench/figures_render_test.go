@@ -169,6 +169,9 @@ func (r figureRow) Ratio(key string) string {
 	return r.withRange(key, func(v float64) string { return number(v, 2) })
 }
 
+// Delays formats the median and the 99th percentile.
+func (r figureRow) Delays() string { return r.Median(colP50.key, 2) + " / " + r.Median(colP99.key, 2) }
+
 // Mapped returns the megabytes of mapped files in the peak memory.
 func (r figureRow) Mapped() string {
 	return number(r.Values[colMemory.key].Median-r.Values[colAnonymous.key].Median, 0)

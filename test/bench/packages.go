@@ -73,7 +73,7 @@ func benchPackages(ctx context.Context, r *rig) ([]*Sheet, []Floor, error) {
 	b := &packagesBench{
 		rig:   r,
 		sheet: newSheet("the packages against hand-written code", colEventRate, colOfPeer),
-		waits: newSheet("what users wait for", colP50, colP99, colEventRate, colParkedTime),
+		waits: newSheet("what users wait for", colP50, colP99, colEventRate, colOfPeer, colParkedTime),
 	}
 	if b.producer, err = kgo.NewClient(kgo.SeedBrokers(r.cluster.Addr()...), kgo.ProducerLinger(0)); err != nil {
 		return nil, nil, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -181,14 +182,16 @@ func (b *packagesBench) timeMixedBacklog(ctx context.Context, c *depositConsumer
 			records[version*accounts+account] = newAccountEvent(c.topics[0], fmt.Sprint(prefix, account), eventType, version+1)
 		}
 	}
-	if err := b.producer.ProduceSync(ctx, records...).FirstErr(); err != nil {
+	// The consumer is paused meanwhile, or the producer would limit a peer's rate.
+	err := errors.Join(c.process.Signal(syscall.SIGSTOP), b.producer.ProduceSync(ctx, records...).FirstErr(), c.process.Signal(syscall.SIGCONT))
+	if err != nil {
 		return 0, err
 	}
 	if err := b.awaitEffects(ctx, c, prefix, accounts); err != nil {
 		return 0, err
 	}
 	var first, last time.Time
-	err := b.sql.QueryRow(ctx, createdSpanSQL, prefix).Scan(&first, &last)
+	err = b.sql.QueryRow(ctx, createdSpanSQL, prefix).Scan(&first, &last)
 	return float64(len(records)) / last.Sub(first).Seconds(), err
 }
 
