@@ -33,7 +33,7 @@ _LOCKED_INTERVAL = 5
 _POLL_RECOVERY = 5  # how long polls must succeed after a failure, because those of closed partitions prove nothing
 _RETRY_INTERVAL = 5
 _GAUGE_INTERVAL = 30
-_RETRY_TURN = 1  # how long retries may keep new records waiting
+_RETRY_TURN = 0.01  # how long retries may keep new records waiting
 _RELEASE_TURN = 5  # how long the events that a record releases may keep the next record waiting
 _BATCH_DURATION = 1
 
@@ -85,6 +85,8 @@ class Reader:
         self._fetched: dict[Key, deque[Record]] = {}
         self._uncommitted: dict[Key, tuple[int, str]] = {}
         self._batch_size = 1
+        self._is_retrying = False  # whether the last turn has left parked events that may be due
+        self._due: UUID | None = None  # the one that follows the last turn's event
         self._commit_at = self._poll_at = self._check_at = self._retry_at = self._open_at = 0.0
         self._poll_failed_at = -math.inf
         self._gauges_at = 0.0 if number == 0 and _metrics.ENABLED else math.inf
@@ -146,7 +148,7 @@ class Reader:
             self._check()
         if now >= self._open_at:
             self._open()
-        if now >= self._retry_at:
+        if now >= self._retry_at or (self._is_retrying and not self._fetched):
             self._retry()
         if now >= self._gauges_at:
             self._read_gauges()
@@ -182,7 +184,8 @@ class Reader:
         is_idle = not self._fetched
         self._earliest.clear()
         try:
-            records, has_failed = self._kafka.fetch(max(_FETCH_SIZE, self._batch_size) if is_idle else 1, is_idle)
+            limit = max(_FETCH_SIZE, self._batch_size) if is_idle else 1
+            records, has_failed = self._kafka.fetch(limit, may_wait=is_idle and not self._is_retrying)
             if records or self._is_spare_member():
                 self.blocked_since.pop("group", None)
             if has_failed:
@@ -300,10 +303,11 @@ class Reader:
                 due = delivery.due if delivery else None
 
     def _retry(self) -> None:
-        """Retry the parked events that are due. While there are more, retries and new records get equal time."""
+        """Retry the parked events that are due. While both wait, retries and new records get equal time."""
         began = time.monotonic()
         self._retry_at = began + _RETRY_INTERVAL
-        due = None
+        self._is_retrying = False
+        due, self._due = self._due, None
         with self._attempting("retry parked events"):
             while not self._stop.is_set():
                 delivery = self._inbox.retry(due)
@@ -313,6 +317,7 @@ class Reader:
                 spent = time.monotonic() - began
                 if spent > _RETRY_TURN:
                     self._retry_at = time.monotonic() + spent
+                    self._is_retrying, self._due = True, due
                     return
 
     def _get_open(self) -> set["Key"]:
