@@ -133,3 +133,18 @@ update parked_events set error = extract(epoch from next_attempt_at - now())::in
 		b.expect(fmt.Sprint(c.wait.Seconds()), `select error from parked_events`)
 	}
 }
+
+// TestBatchDecidesOnEachKind checks that an ignored event does not decide for another aggregate type's event of its type.
+func TestBatchDecidesOnEachKind(t *testing.T) {
+	t.Parallel()
+	const outcomesSQL = `
+select string_agg(outcome, ' ') from (select $1::text[] as kinds) given, receive_batch('billing', 0, 'orders', 0, '{0,1,2}', '{a,b,c}', '{x,x,x}',
+  '{3,3,3}', '{id,event_type,aggregate_type,id,event_type,aggregate_type,id,event_type,aggregate_type}',
+  array(select header::bytea from unnest(kinds) kind, unnest(array[gen_random_uuid()::text, 'Viewed', kind]) header),
+  '{-1,-1,-1}', handlers => '{"Viewed": ["order"]}')`
+	b := setup(t)
+	b.open(0, opening{groupOffset: -1})
+	b.exec(`select store_handlers('billing', 'billing', '{"Viewed": ["cart"]}')`)
+	b.expectState("WP003", outcomesSQL, []string{"user", "user", "cart"})
+	b.expect("ignored apply ignored", outcomesSQL, []string{"user", "order", "user"})
+}

@@ -65,6 +65,8 @@ declare
   results  {schema}walpost_event[];
   plain    boolean := not header_names && '{walpost-replay,walpost-row-time}';
   blocked  boolean;
+  kind     text;
+  ignored  text[]; -- the pairs of event type and aggregate type that are decided to be ignored
 begin
   perform {schema}walpost_check_call(consumer);
   if (cardinality(offsets) > 0
@@ -87,8 +89,16 @@ begin
     if e.event_id is null then
       plain := false;
     elsif not {schema}walpost_has_handler(handlers, e.event_type, e.aggregate_type) then
-      received.outcome := {schema}walpost_decide_handler(e, handlers);
-      plain := plain and received.outcome <> 'unhandled';
+      kind := array[e.event_type, e.aggregate_type]::text;
+      if kind = any (ignored) then
+        received.outcome := 'ignored';
+      else
+        received.outcome := {schema}walpost_decide_handler(e, handlers);
+        plain := plain and received.outcome <> 'unhandled';
+        if received.outcome = 'ignored' then
+          ignored := ignored || kind;
+        end if;
+      end if;
     end if;
     events[i] := e;
     results[i] := received;
