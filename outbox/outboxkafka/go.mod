@@ -6,7 +6,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/segmentio/kafka-go v0.4.51
-	github.com/walpost/walpost/outbox v0.0.0-20270110092302-04d5f9baef4f
+	github.com/walpost/walpost/outbox v0.0.0-20270110103729-ab986ac7cd7a
 )
 
 require (

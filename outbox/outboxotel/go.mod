@@ -5,7 +5,7 @@ go 1.25.0
 require (
 	github.com/google/uuid v1.6.0
 	github.com/jackc/pgx/v5 v5.14.1
-	github.com/walpost/walpost/outbox v0.0.0-20270110092302-04d5f9baef4f
+	github.com/walpost/walpost/outbox v0.0.0-20270110103729-ab986ac7cd7a
 	go.opentelemetry.io/otel v1.44.0
 	go.opentelemetry.io/otel/sdk v1.44.0
 	go.opentelemetry.io/otel/trace v1.44.0

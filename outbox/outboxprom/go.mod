@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/prometheus/client_golang v1.24.1
-	github.com/walpost/walpost/outbox v0.0.0-20270110092302-04d5f9baef4f
+	github.com/walpost/walpost/outbox v0.0.0-20270110103729-ab986ac7cd7a
 )
 
 require (
