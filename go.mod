@@ -37,8 +37,8 @@ require (
 	github.com/twmb/franz-go/pkg/kfake v0.0.0-20260918054303-01f206a7e32c
 	github.com/twmb/franz-go/pkg/kmsg v1.15.3
 	github.com/ulikunitz/xz v0.5.18
-	github.com/walpost/walpost/outbox v0.0.0-20270110092328-567e86fdab85
-	github.com/walpost/walpost/outbox/outboxkafka v0.0.0-20270110092328-567e86fdab85
+	github.com/walpost/walpost/outbox v0.0.0-20270110103738-aca59ed0fb03
+	github.com/walpost/walpost/outbox/outboxkafka v0.0.0-20270110103738-aca59ed0fb03
 	github.com/youmark/pkcs8 v0.0.0-20240726163527-a2c0da244d78
 	go.uber.org/goleak v1.3.0
 	go.uber.org/zap v1.28.0
