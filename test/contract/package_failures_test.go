@@ -105,7 +105,8 @@ func (a *arena) checkRestoreBeforeParking(consumer *process) {
 		_, err := restoring.db.Exec(a.t.Context(), `begin; lock table consumer_starts`)
 		locked <- err
 	}()
-	testkit.Await(a.t, "the restore's lock", func() bool { return a.number(blockedSQL, "relation") > 0 })
+	// Go's handlers do not lock the bookmark, so there the restore gets its lock at once.
+	testkit.Await(a.t, "the restore's lock", func() bool { return len(locked) > 0 || a.number(blockedSQL, "relation") > 0 })
 	a.exec(`select pg_advisory_unlock_all()`)
 	must.OK(a.t, <-locked)
 	restore()
