@@ -108,14 +108,14 @@ type timedEvent struct{ sent, applied time.Time }
 
 // delayPercentiles returns the percentiles of the events that were sent within a period.
 func delayPercentiles(events []timedEvent, from, to time.Time) values {
-	var millis []float64
+	var delays []float64
 	for _, e := range events {
 		if e.sent.After(from) && e.sent.Before(to) {
-			millis = append(millis, e.applied.Sub(e.sent).Seconds()*1000)
+			delays = append(delays, millis(e.applied.Sub(e.sent)))
 		}
 	}
-	slices.Sort(millis)
-	return values{colP50: percentile(millis, 50), colP99: percentile(millis, 99)}
+	slices.Sort(delays)
+	return values{colP50: percentile(delays, 50), colP99: percentile(delays, 99)}
 }
 
 // trickle sends each consumer a deposit to a new account in every trickleInterval, until it is done.
