@@ -5,12 +5,14 @@ import inspect
 import os
 import socket
 import threading
+import time
 import uuid
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from datetime import timedelta
 from functools import partial
+from itertools import pairwise
 from typing import Any
 
 import confluent_kafka
@@ -120,6 +122,27 @@ def test_a_failed_batch_runs_one_by_one(db: psycopg.Connection) -> None:
     assert sum(sizes) == 300 and 1 < max(sizes) <= 50
     counts = [read_metric("messages_total", topic, outcome=outcome) for outcome in ("applied", "parked")]
     assert [*counts, read_metric("process_seconds_count", topic)] == [300, 1, 301]
+
+
+def test_slow_retries_leave_half_of_the_time_to_new_records(db: psycopg.Connection) -> None:
+    topic = create_topic()
+    send(topic, "order", count=3)
+    db.execute("alter table effect add check (false)")
+    with running(create_consumer(topic)):
+        wait_until(lambda: column(db, "select count(*) from parked_events") == [3])
+    duration = 0.3
+    starts: list[float] = []
+    billing = walpost.psycopg.Consumer(URL, group=topic, topics=[topic], kafka=KAFKA)
+
+    @billing.on("Placed")
+    def time_out(*_: object) -> None:
+        starts.append(time.monotonic())
+        time.sleep(duration)
+        raise TimeoutError
+
+    with running(billing):
+        wait_until(lambda: len(starts) >= 3)
+    assert min(later - earlier for earlier, later in pairwise(starts)) >= 2 * duration
 
 
 @pytest.mark.parametrize("kind", ["threads", "tasks"])

@@ -34,6 +34,7 @@ _POLL_RECOVERY = 5  # how long polls must succeed after a failure, because those
 _RETRY_INTERVAL = 5
 _GAUGE_INTERVAL = 30
 _RETRY_TURN = 0.01  # how long retries may keep new records waiting
+_QUICK_TURN = 0.1  # after a shorter turn, the next begins as soon as the fetched records are done
 _RELEASE_TURN = 5  # how long the events that a record releases may keep the next record waiting
 _BATCH_DURATION = 1
 
@@ -85,7 +86,7 @@ class Reader:
         self._fetched: dict[Key, deque[Record]] = {}
         self._uncommitted: dict[Key, tuple[int, str]] = {}
         self._batch_size = 1
-        self._is_retrying = False  # whether the last turn has left parked events that may be due
+        self._is_retrying = False  # whether the last turn was quick, and has left parked events that may be due
         self._due: UUID | None = None  # the one that follows the last turn's event
         self._commit_at = self._poll_at = self._check_at = self._retry_at = self._open_at = 0.0
         self._poll_failed_at = -math.inf
@@ -303,7 +304,7 @@ class Reader:
                 due = delivery.due if delivery else None
 
     def _retry(self) -> None:
-        """Retry the parked events that are due. While both wait, retries and new records get equal time."""
+        """Retry the parked events that are due. New records then get equal time, or one fetch after a quick turn."""
         began = time.monotonic()
         self._retry_at = began + _RETRY_INTERVAL
         self._is_retrying = False
@@ -317,7 +318,7 @@ class Reader:
                 spent = time.monotonic() - began
                 if spent > _RETRY_TURN:
                     self._retry_at = time.monotonic() + spent
-                    self._is_retrying, self._due = True, due
+                    self._is_retrying, self._due = spent < _QUICK_TURN, due
                     return
 
     def _get_open(self) -> set["Key"]:
