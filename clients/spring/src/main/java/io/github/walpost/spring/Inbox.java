@@ -60,8 +60,7 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
     void receive(Batch batch) {
         long started = System.nanoTime();
         Batch.Result result = batch.apply();
-        Duration each = since(started).dividedBy(result.rows().size());
-        result.rows().forEach(row -> count(row, each));
+        countAll(result.rows(), since(started));
         metrics.countAttempts("applied", result.handled());
     }
 
@@ -73,8 +72,7 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
             Assert.state(received.stream().noneMatch(Row::isToApply), "A record that seemed to be ignored has a listener");
             return received;
         });
-        Duration each = since(started).dividedBy(rows.size());
-        rows.forEach(row -> count(row, each));
+        countAll(rows, since(started));
     }
 
     /** Applies a record's event and those that it releases, without a bookmark and without parking, and returns the record's outcome. */
@@ -152,6 +150,11 @@ record Inbox(ConsumerSql sql, Transactions transactions, Handlers handlers, List
             ReflectionUtils.rethrowRuntimeException(attempt.failure());
         }
         return attempt;
+    }
+
+    private void countAll(List<Row> rows, Duration took) {
+        Duration each = took.dividedBy(rows.size());
+        rows.forEach(row -> count(row, each));
     }
 
     /** Counts a committed row, and logs an event that has had no effect, unless its failure has been logged. */
