@@ -46,7 +46,9 @@ func TestReleasePublishes(t *testing.T) {
 	)
 	sh.fails(t, "$repo/.ci/release 0.0.2 $registry"+signing, "invalid version")
 	sh.fails(t, "$repo/.ci/release v0.0.2 https://$registry"+signing, "invalid registry")
-	sh.must(t, "$repo/.ci/release v0.0.2 $registry"+signing)
+	// A function stands in for the scanner, whose database is online.
+	sh.env = append(sh.env, `BASH_FUNC_govulncheck%%=() { go version "$2" >> ~/scanned && [[ -z ${vulnerable:-} ]]; }`)
+	sh.must(t, "$repo/.ci/release v0.0.2 $registry"+signing+"; [[ $(wc -l < scanned) == 2 ]]")
 	revision := sh.must(t, "git -C $repo rev-parse v0.0.2^{commit}")
 	attested := func(t *testing.T, kind, subject, query string) string {
 		return sh.must(t, "cosign verify-attestation --type "+kind+verifying+subject+" | jq -r '.payload | @base64d | fromjson | .predicate"+query+"'")
@@ -134,7 +136,8 @@ func TestReleasePublishes(t *testing.T) {
 			}
 		})
 	}
-	t.Run("missing key", func(t *testing.T) {
+	t.Run("missing key or failed scan", func(t *testing.T) {
+		sh.fails(t, "vulnerable=1 $repo/.ci/publish v0.0.2 $registry/vulnerable"+signing, "govulncheck")
 		sh.fails(t, "$repo/.ci/publish v0.0.2 $registry/unsigned"+signing+" --key missing.key", "missing.key")
 		if got := sh.must(t, "crane catalog "+host); got != "team/charts/walpost\nteam/walpost" {
 			t.Errorf("the registry has the repositories\n%s", got)
@@ -144,12 +147,12 @@ func TestReleasePublishes(t *testing.T) {
 		const publish, digests = "$repo/.ci/publish v0.0.2 $registry" + signing, "crane digest" + image + "; crane digest" + chart
 		before := sh.must(t, digests)
 		sh.fails(t, "$repo/.ci/release v0.0.2", "already tagged")
-		// The release workflow rebuilds the same files from the tag. Functions stand in for GitHub's client and the online scanner.
-		const workflow = `gh() { echo "$@" > ~/uploaded; }; govulncheck() { go version "$2" >> ~/scanned; }; export -f gh govulncheck
+		// The release workflow rebuilds the same files from the tag. A function stands in for GitHub's client.
+		const workflow = `gh() { echo "$@" > ~/uploaded; }; export -f gh
 			$repo/.ci/publish-tag v0.0.2 $registry` + signing
 		sh.fails(t, workflow, "lacks the tag")
 		sh.must(t, "cp $repo/dist/SHA256SUMS first; git -C $repo checkout -q v0.0.2; "+workflow+"; git -C $repo checkout -q main")
-		sh.must(t, "diff first $repo/dist/SHA256SUMS; grep dist/SHA256SUMS.sigstore.json uploaded; [[ $(wc -l < scanned) == 2 ]]")
+		sh.must(t, "diff first $repo/dist/SHA256SUMS; grep dist/SHA256SUMS.sigstore.json uploaded")
 		// The branch is at another commit than the tag, so this image differs.
 		sh.fails(t, "$repo/.ci/image v0.0.2; "+publish, "already holds another image")
 		if after := sh.must(t, digests); after != before {
